@@ -590,10 +590,11 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list, watch, patch]
-# --- Claims, to see what owns them.
-- apiGroups: [""]
-  resources: [persistentvolumeclaims]
-  verbs: [watch]
+# --- PVCs and workloads, to see what owns them.
+- {apiGroups: [""], resources: [persistentvolumeclaims, services], verbs: [watch]}
+- {apiGroups: [apps], resources: [daemonsets, deployments, statefulsets], verbs: [watch]}
+- {apiGroups: [batch], resources: [cronjobs], verbs: [watch]}
+- {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [watch]}
 # --- Everybody's rights, read to say what agents could do with theirs; and what other authorizers than RBAC say of an agent.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, clusterrolebindings, roles, rolebindings]

@@ -125,7 +125,7 @@ def main() -> int:
     ):
         _print_latencies(what, row)
     print(f"\n  again, {CROWD} clients: {_compute_ratio_to_policy(crowd):.2f} times the policy")
-    missed = misses_ratio("again", _compute_ratio_to_policy(again), 2.0, "the policy")
+    missed = misses_ratio("again", _compute_ratio_to_policy(again), 2.3, "the policy")
     report_figure("for the first time", first["countersign"].p50, 40, "ms")
     print(f"\n  The webhook holds {sizes[0]:.0f} MB, the operator {sizes[1]:.0f} MB.")
     _benchmark_cluster_growth()

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 
 from countersign.api.names import ANNOTATION_CREATED_BY, ANNOTATION_REASON, LABEL_AGENT
 from countersign.decision.request import Operation
+from countersign.http.admission_review import decode_admission_review
 from countersign.kube.document import Json, get_mapping, get_string, render_canonical_json
 from countersign.kube.durations import parse_duration
 from countersign.kube.times import render_time
@@ -136,10 +137,9 @@ class Stage:
         }
 
         async def record() -> None:
-            await self._history.recorder.handle_admission_review(
-                render_canonical_json(review).encode()
-            )
-            await self._history.recorder.drain_background_writes()
+            body = render_canonical_json(review).encode()
+            await self._history.endpoint.answer_review(decode_admission_review(body))
+            await self._history.drain()
 
         asyncio.run(record())
         self.world.put(path, new)

@@ -46,11 +46,13 @@ _WEBHOOKS = {
         "heartbeat": "The operator tests, in a dry run, that the API server reaches the webhook.",
     },
     HISTORY: {
-        "(agents|labelled)-N": "An agent creates, changes, deletes or evicts an object.",
+        "agents-N": "An agent deletes an object.",
+        "(writes|labelled)-N": "An agent creates, changes or evicts an object.",
         "people": "A person writes in a namespace where people's requests require approval.",
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
-        "aside": "`undo` replaces or deletes an object, which must be saved first. On Gardener, this webhook fails open.",
+        "aside": "An older plugin's `undo` replaces an object, which must be saved first. On Gardener, this webhook fails open.",
+        "aside-deletions": "An older plugin's `undo` deletes an object.",
         "discard": "A person discards retained data, where people's requests require approval.",
     },
     "countersign-label": {
@@ -86,9 +88,13 @@ _POLICIES = {
             "Where it can apply",
             "Only warns: when a namespace leaves an environment, or when too few reviewers would remain.",
         ),
-        "agents(-inside)?": (
+        "agents": (
             "With agents",
-            "Denies agents' writes to Countersign's configuration, roles and namespaces, to APIServices, and to flow control.",
+            "Denies agents' writes to Countersign's configuration and roles, to APIServices and to flow control, and their removal of webhooks.",
+        ),
+        "agents-inside": (
+            "Always",
+            "Denies agents' writes to Countersign's namespaces, and stops cleanup jobs from deleting what `undo` needs there.",
         ),
         "agent-tokens": (
             "With agents",

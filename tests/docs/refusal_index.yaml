@@ -19,6 +19,7 @@ A StatefulSet that deletes its PVCs:
 - Scaling down would delete PVCs of this StatefulSet without approval
 Fields that delete data:
 - Agents may not add ownerReferences to existing objects, or to new objects that hold data
+- Agents may not create a protected object with this owner
 - Agents may not remove finalizers that protect data
 - Agents may not make a PersistentVolume delete its disk
 - Agents may not change which PVC a PersistentVolume is bound to
@@ -66,6 +67,7 @@ Webhooks, APIServices and flow control:
 - Agents may not write FlowSchemas or PriorityLevelConfigurations
 - Agents may not create webhooks for kube-countersign.dev, authentication.k8s.io or authorization.k8s.io, or for all API groups
 - Agents may not write APIServices
+- Agents may not delete webhook configurations or remove webhooks from them
 - "countersign authorizer: agents may not …"
 - the server has received too many requests and has asked us to try again later
 Emptying a protected namespace:
@@ -108,6 +110,8 @@ ChangeRequests and Approvals:
 - Only Countersign's operator deletes ChangeRequests and Approvals
 - Only Countersign's operator writes the status of its objects
 - Only Countersign's webhook creates ChangeRequests
+Objects that `undo` needs:
+- Countersign needs this object for `undo`, although no pod uses it
 Retained volumes:
 - Countersign retains this PersistentVolume
 - Countersign's operator may change only the reclaim policy

@@ -24,6 +24,7 @@ from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
 from countersign.features.authorizer.rule import DenyOpinion, ResourceAttributes, authorize
+from countersign.features.undo.history import copy_rule
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import VALIDATE_PATH
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
@@ -50,6 +51,7 @@ INDEX: dict[str, list[str]] = yaml.safe_load(
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = build_change_request()
 CASE = denial.DenialContext(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
+SECRET = Target("", "v1", "secrets", "db-key", "payments")
 ANSWERS = {
     denial.deny_pending_approval: (
         denial.deny_pending_approval(CASE, REQUEST, None),
@@ -73,6 +75,9 @@ ANSWERS = {
     ),
     denial.deny_because_history_is_unwritable: (
         denial.deny_because_history_is_unwritable(CASE, REQUEST, "exceeded quota"),
+    ),
+    denial.deny_without_copy: tuple(
+        denial.deny_without_copy(replace(CASE, target=SECRET), why) for why in copy_rule.REASONS
     ),
     denial.deny_dry_run: (denial.deny_dry_run(CASE, 1, ""),),
     denial.deny_too_many_open_change_requests: (

@@ -2,6 +2,8 @@
 changes are recorded.
 """
 
+import base64
+import os
 from contextlib import contextmanager
 
 import pytest
@@ -11,6 +13,7 @@ from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, build_crd, manifest, unique_name
+from tests.demo.person import ShellUser
 
 STORE = "countersign-history"
 POLICIES = "admissionregistration.k8s.io/v1"
@@ -130,3 +133,30 @@ def test_scaling_a_custom_resource_is_recorded_in_the_undo_history(cluster):
         waiting.until(lambda: cluster.api.request("GET", rollouts).ok, "it was to be served")
         cluster.api.create(rollouts, manifest("Rollout", "web", {"replicas": 1}, api=f"{group}/v1"))
         waiting.until(is_recorded, "the scaling was to be recorded")
+
+
+def test_cleaner_of_unused_objects_cannot_delete_entries_but_discard_can(cluster, tmp_path):
+    name = cluster.namespace("shop")
+    cluster.api.create(path("secrets", namespace=name), manifest("Secret", "key"))
+    cluster.delete("rogue", path("secrets", "key", namespace=name)).passed()
+    [entry] = list_history_entries(cluster, name)
+    cleaner = cluster.new_service_account("cleaner", "cluster-admin", namespace=name)
+    try:
+        for plural in ("configmaps", "secrets"):
+            denied = cluster.delete(cleaner, path(plural, entry.name, namespace=STORE))
+            assert "Exclude the namespaces" in denied.message
+        pipeline = ShellUser.at(cluster.paths, cleaner, tmp_path)
+        ran = pipeline.run(f"kubectl countersign discard {entry.name} --yes")
+        assert (ran.code, list_history_entries(cluster, name)) == (0, []), ran.text
+    finally:
+        cluster.api.request("DELETE", path("serviceaccounts", "cleaner", namespace=name))
+
+
+def test_label_of_an_earlier_plugin_never_blocks_a_persons_deletion(cluster):
+    """An agent can have a controller set the label, through a pod template for one."""
+    name = cluster.namespace("shop")
+    noise = base64.b64encode(os.urandom(1_045_000)).decode()
+    labels = {"kube-countersign.dev/put-aside": "true"}
+    body = manifest("ConfigMap", "large", labels=labels, binaryData={"a": noise})
+    cluster.api.create(path("configmaps", namespace=name), body)
+    cluster.delete("alice", path("configmaps", "large", namespace=name)).passed()

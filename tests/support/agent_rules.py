@@ -34,7 +34,13 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
             "1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run
         )
         outside = _FakeRuleDependencies(self, ask)
-        door = AgentRuleEvaluator(outside, outside, outside, unkept=self.site.history_omits_secrets)
+        door = AgentRuleEvaluator(
+            outside,
+            outside,
+            outside,
+            unkept=self.site.history_omits_secrets,
+            profile=self.site.profile,
+        )
         found = run_sync(door.evaluate_rules(request, timeout=60))
         return (
             found.message

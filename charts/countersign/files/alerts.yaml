@@ -47,8 +47,15 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'Countersign cannot write its history'
-      description: 'What agents change now cannot be undone, and deletions that were approved as restorable are blocked. Read the cause in the condition HistoryWritable of the ProtectedEnvironment default.'
+      description: 'What agents change now cannot be undone. They may not delete what others created, and deletions that were approved as restorable are blocked. Read the cause in the condition HistoryWritable of the ProtectedEnvironment default.'
       runbook: docs/operations.md#countersignhistoryunwritable
+  - alert: CountersignHistoryShareFilling
+    expr: max by (agent) (countersign_history_share_used) > 0.5
+    labels: {severity: warning}
+    annotations:
+      summary: 'The agent {{ $labels.agent }} has filled {{ $value | humanizePercentage }} of its share of the history'
+      description: 'Once the share is full, the agent may not delete or overwrite what others created. See what it has destroyed with kubectl countersign changes.'
+      runbook: docs/operations.md#countersignhistorysharefilling
   - alert: CountersignDecidesSlowly
     expr: histogram_quantile(0.99, sum by (le) (rate(countersign_decision_seconds_bucket[10m]))) > 2
     for: 10m

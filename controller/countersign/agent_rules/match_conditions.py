@@ -14,14 +14,15 @@ from typing import Final, NamedTuple
 
 from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.rule import AgentRule, RuleFilterInputs
-from countersign.agent_rules.table import DATA, LABELLED_KINDS, RULES, STATUSES
+from countersign.agent_rules.table import DATA, LABELLED_KINDS, PROTECTED_KINDS, RULES, STATUSES
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import AGENT_RULES_PATH, OUTAGE_HINT_PATH
-from countersign.api.protected_kinds import DELETIONS, SHARED_INFRASTRUCTURE_KINDS
+from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import (
     AgentIdentity,
     GroupResource,
     Mode,
+    Profile,
     ProtectedEnvironment,
     ProtectFrom,
 )
@@ -44,6 +45,10 @@ from countersign.policies.objects import (
     build_validation,
 )
 from countersign.policies.shards import AgentShard
+from countersign.policies.webhooks.destructive_requests import (
+    list_extra_protected_kinds,
+    protects_workloads,
+)
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
 from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
@@ -290,23 +295,25 @@ def _assign_agent_rules_to_webhooks(
         GroupResource(kind.group, f"{kind.resource}/status") for kind in (*protected_kinds, *listed)
     ]
     labelled = {kind for kind in kinds if kind.group in BUILT_IN_GROUPS} - set(DATA)
+    protected = list_extra_protected_kinds(environments)
+    if cluster_config.profile is Profile.HARDENED or protects_workloads(environments):
+        protected += sorted(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS, key=str)
+    placeholders = {
+        id(LABELLED_KINDS): kinds,
+        id(PROTECTED_KINDS): protected,
+        id(STATUSES): statuses,
+    }
 
     def assign_operations_to_webhooks(
         resource_rule: ResourceRule, *, in_any_namespace: bool
     ) -> Iterator[tuple[str, _ResourceOperation]]:
         named = [GroupResource(resource_rule.group, each) for each in resource_rule.resources]
-        for kind in (
-            kinds
-            if resource_rule is LABELLED_KINDS
-            else statuses
-            if resource_rule is STATUSES
-            else named
-        ):
+        for kind in placeholders.get(id(resource_rule), named):
             name = _ESCALATION_ENTRY if kind in labelled and not in_any_namespace else _DATA_ENTRY
             for operation in resource_rule.operations:
                 yield (
                     name
-                    if resource_rule is LABELLED_KINDS or in_any_namespace
+                    if id(resource_rule) in placeholders or in_any_namespace
                     else _ENTRY_BY_RESOURCE.get(kind.resource, name),
                     _ResourceOperation(kind.group, kind.resource, operation),
                 )

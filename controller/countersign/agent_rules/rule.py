@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.deployers import FluxSourceConsumer
-from countersign.api.types import GroupResource, Target
+from countersign.api.types import GroupResource, Profile, Target
 from countersign.decision.classify import AccessRequest, Deletion
 from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.identify import Agent, Human
@@ -40,6 +40,7 @@ class RuleContext:
     """Set for rules with `RuleLookup.SUSPENSION`."""
     triggered_deletion: Deletion | None = None
     """Set for rules with `RuleLookup.TRIGGERED_DELETION`."""
+    profile: Profile = Profile.STANDARD
 
 
 class RuleLookup(Enum):
@@ -170,7 +171,7 @@ def build_cel_variables_for_request(
     asked = {
         "name": request.name,
         "namespace": request.namespace,
-        "resource": {"resource": request.resource},
+        "resource": {"group": request.group, "resource": request.resource},
     }
     return {
         "object": request.object,

@@ -58,6 +58,8 @@ _SNAPSHOTS: Final = (
 DATA: Final = [kind for kind in (*FINALIZER_PROTECTED_KINDS, *_SNAPSHOTS) if kind != NAMESPACES]
 LABELLED_KINDS: Final = ResourceRule("*", ["*"], _UPDATE)
 """A placeholder for all kinds that get the agent label (policies/agent_label.py)."""
+PROTECTED_KINDS: Final = ResourceRule("*", ["*"], _CREATE)
+"""A placeholder for the kinds that environments protect, other than those that hold data."""
 STATUSES: Final = ResourceRule("*", ["*/status"], _UPDATE)
 """A placeholder for the status subresources of built-in kinds whose deletion requires approval."""
 _FLUX_STATUSES: Final = [

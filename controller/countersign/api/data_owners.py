@@ -130,6 +130,11 @@ def describe_data_deleted_with_object(kind: GroupResource, name: str) -> str:
     return f"all that {thing} has deployed, with its data" if kind in GITOPS_KINDS else thing
 
 
+EPHEMERAL_OWNER_KINDS: Final = frozenset(
+    {"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"}
+)
+"""What these kinds own is ephemeral, so Countersign does not follow ownerReferences to them."""
+
 NAMESPACE_OWNER_KINDS: Final = (
     "capsule.clastix.io/Tenant",
     "core.gardener.cloud/Project",
@@ -147,9 +152,17 @@ Teams can configure more kinds.
 
 @dataclass(frozen=True, slots=True)
 class ObservedOwners:
-    """Additional data owners that the operator has discovered: entire kinds, and individual objects
-    of common kinds, by UID.
+    """Additional owners of data or workloads that the operator has discovered: entire kinds, and
+    individual objects of common kinds, by UID.
     """
 
     kinds: frozenset[GroupResource] = frozenset()
     objects: frozenset[tuple[GroupResource, str]] = frozenset()
+    kinds_without_data: frozenset[GroupResource] = frozenset()
+    """Those of `kinds` that own only workloads, which machines may always delete."""
+
+    def add_workload_owners(self, owners: "ObservedOwners") -> "ObservedOwners":
+        kinds = self.kinds | owners.kinds
+        objects = frozenset(each for each in self.objects | owners.objects if each[0] not in kinds)
+        own_data = self.kinds | {kind for kind, _ in self.objects}
+        return ObservedOwners(kinds, objects, owners.kinds - own_data)

@@ -12,6 +12,14 @@ NAME: Final = "countersign-history"
 """The name of the history's webhook configuration, of the ClusterRole that owns it, and of that
 role's binding.
 """
+ENTRY_KEY: Final = f"{GROUP}/change"
+"""The key of the annotation with an entry's header. On the Secret with a sealed body, it is the key
+of a label with the entry's name.
+"""
+DISCARD_OPTION: Final = "orphanDependents"
+"""`discard` sets this option of a deletion to false, which is its default. That tells its requests
+from those of a job that cleans up unused objects.
+"""
 UNSEEN_GROUPS: Final = frozenset(
     {GROUP, "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
     | {

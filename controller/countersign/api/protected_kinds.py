@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import GROUP
 from countersign.api.types import GroupResource, Losses, Target
@@ -129,6 +130,9 @@ DATA_KINDS: Final = frozenset(
 """Kinds that hold or own data."""
 
 RUNNING_KINDS: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
+FOLLOWED_KINDS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in BUILT_IN_GROUPS)
+"""Kinds whose owners are protected like the objects themselves (cache/workload_owners.py)."""
+
 SHARED_INFRASTRUCTURE_KINDS: Final = frozenset(
     row.resource for row in DELETIONS if row.runs and not row.namespaced
 )

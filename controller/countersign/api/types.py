@@ -120,6 +120,8 @@ class AgentIdentity:
     """Set while the agent is suspended."""
     ended_suspension: Suspension | None = None
     """Set after the agent was resumed, until the operator has removed it from the status."""
+    in_force: bool = field(default=False, compare=False)
+    """Whether the operator has reported that the API server applies the current spec."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,6 +263,8 @@ class ProtectedEnvironment:
     retain_volumes: RetainVolumes = RetainVolumes.ON_APPROVAL
     excluded_storage_classes: tuple[str, ...] = ()
     """The StorageClasses whose volumes are not retained in advance."""
+    in_force: bool = field(default=False, compare=False)
+    """Whether the operator has reported that the API server applies the current spec."""
 
     @property
     def retains_in_advance(self) -> bool:
@@ -315,6 +319,17 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
+class OwnedWorkload:
+    """A workload, Service or Ingress that is deleted with its owner. `creator` is "" if unknown."""
+
+    kind: GroupResource
+    namespace: str
+    name: str
+    creator: str
+    created: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
 class Losses:
     """What a deletion destroys that cannot be rebuilt. A count is None if it is not counted for
     this kind of target.
@@ -339,6 +354,8 @@ class Losses:
     """
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each creator, with the name of one object that they created."""
+    workloads: tuple[OwnedWorkload, ...] = field(default=(), compare=False)
+    """What a target of an unprotected kind owns that runs."""
 
     def exceed_approved_losses(self, approved_losses: "Losses") -> bool:
         """Whether more would be lost than the reviewers approved.

@@ -78,13 +78,15 @@ async def _run_as_leader_until_stopped(
 
 async def _run_reconcile_loops(operator: OperatorComponents) -> None:
     await operator.watches.wait_for_first_sync()
-    # First find the objects that own PVCs or namespaces. Otherwise the regenerated admission
+    # First find the objects that own data or workloads. Otherwise the regenerated admission
     # policies and webhook configuration would omit owners that the existing ones protect.
-    await operator.owners.resolve_new_owners()
+    for owners in operator.owners:
+        await owners.resolve_new_owners()
     # probe the webhook before any status reports on its health
     await operator.outage.probe_webhook()
     async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(operator.owners.run())
+        for owners in operator.owners:
+            tasks.create_task(owners.run())
         for loop in operator.loops:
             tasks.create_task(loop.run())
         for extension in operator.extensions:

@@ -11,11 +11,14 @@ from functools import partial
 from typing import Final
 from uuid import uuid4
 
-from countersign.api.protected_kinds import CONFIG_KINDS
+from countersign.api.data_owners import ObservedOwners
+from countersign.api.protected_kinds import CONFIG_KINDS, FOLLOWED_KINDS, KINDS
+from countersign.cache.discovery import BUILT_IN_API_PATHS
 from countersign.cache.informer import Informer, WatchedState, get_collection_path
 from countersign.cache.kopf_events import KopfWatcher
 from countersign.cache.owners import OwnerResolver
 from countersign.cache.store import ClusterCache
+from countersign.cache.workload_owners import create_workload_owner_resolver
 from countersign.certificates.authority import SelfSignedAuthority
 from countersign.config.client import VERSION
 from countersign.config.settings import Settings
@@ -40,7 +43,7 @@ from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.compile import AdmissionCompiler
 from countersign.operator.protection.drift import ProtectionDriftReconciler
 from countersign.operator.protection.lockdown import LockdownReconciler, build_lockdown_condition
-from countersign.operator.protection.observed_owners import DataOwnerTracker
+from countersign.operator.protection.observed_owners import OwnerTracker
 from countersign.operator.protection.reconciler import (
     AuthorizerFiles,
     InstallationStatusReconciler,
@@ -67,7 +70,7 @@ class OperatorComponents:
     metrics: OperatorMetrics
     watches: Informer
     events: KopfWatcher
-    owners: DataOwnerTracker
+    owners: Sequence[OwnerTracker]
     loops: tuple[ReconcileLoop, ...]
     outage: WebhookHealthReconciler
     uninstall_handler: UninstallHandler
@@ -105,6 +108,7 @@ def build_operator(
     """`features`: the hooks `operator` of app/features.py."""
     settings = operator_context.settings
     owners = _build_data_owning_kinds_tracker(operator_context)
+    workload_owners = _build_workload_owner_tracker(operator_context)
     account_tracker = _build_account_tracker(operator_context)
     tampering, writer = _build_lockdown_reconciler_and_writer(operator_context)
     outage = WebhookHealthReconciler(
@@ -116,7 +120,12 @@ def build_operator(
         wake=operator_context.urgent.set,
     )
     certificate = _build_certificate_rotation(operator_context)
-    compiler = _build_admission_config_compiler(operator_context, writer, account_tracker, owners)
+    compiler = _build_admission_config_compiler(
+        operator_context,
+        writer,
+        account_tracker,
+        lambda: owners.observed.add_workload_owners(workload_owners.observed),
+    )
     extensions = tuple(extend(operator_context, compiler) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
     label_history = next((each.label_history for each in extensions if each.label_history), None)
@@ -166,7 +175,7 @@ def build_operator(
         metrics=operator_context.metrics,
         watches=operator_context.watches,
         events=_build_kopf_watcher(operator_context),
-        owners=owners,
+        owners=(owners, workload_owners),
         loops=(
             ReconcileLoop(
                 "guards",
@@ -248,8 +257,8 @@ def _build_agent_suspension_loop(
     )
 
 
-def _build_data_owning_kinds_tracker(operator_context: OperatorContext) -> DataOwnerTracker:
-    owners = DataOwnerTracker(
+def _build_data_owning_kinds_tracker(operator_context: OperatorContext) -> OwnerTracker:
+    owners = OwnerTracker(
         lambda: OwnerResolver(
             operator_context.api, partial(operator_context.live.read_target, timeout=_READ_SECONDS)
         ),
@@ -264,11 +273,22 @@ def _build_data_owning_kinds_tracker(operator_context: OperatorContext) -> DataO
     return owners
 
 
+def _build_workload_owner_tracker(context: OperatorContext) -> OwnerTracker:
+    read = partial(context.live.read_target, timeout=_READ_SECONDS)
+    owners = OwnerTracker(
+        lambda: create_workload_owner_resolver(context.api, read), context.urgent.set, KINDS
+    )
+    for kind in sorted(FOLLOWED_KINDS, key=str):
+        path = f"{BUILT_IN_API_PATHS[kind.group]}/{kind.resource}"
+        context.watches.add_listener(path, owners.handle_watch_event, metadata=True)
+    return owners
+
+
 def _build_admission_config_compiler(
     operator_context: OperatorContext,
     writer: AdmissionObjectWriter,
     privileged_accounts: PrivilegedAccountTracker,
-    data_owner_tracker: DataOwnerTracker,
+    get_observed_owners: Callable[[], ObservedOwners],
 ) -> AdmissionCompiler:
     settings = operator_context.settings
     return AdmissionCompiler(
@@ -283,7 +303,7 @@ def _build_admission_config_compiler(
         split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
         deletion_triggers=settings.deletion_triggers,
-        observed=lambda: data_owner_tracker.observed,
+        observed=get_observed_owners,
         privileged_accounts=privileged_accounts.get_current_privileged_accounts,
     )
 

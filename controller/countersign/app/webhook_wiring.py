@@ -85,6 +85,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         unkept=not settings.history_secrets,
         extra_triggers=settings.deletion_triggers,
         namespace=settings.namespace,
+        profile=settings.profile,
     )
     attempts = AttemptLog(state, clock, log, namespace=settings.namespace, history=settings.history)
     context = WebhookContext(
@@ -92,7 +93,6 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         api,
         dependencies,
         evaluator,
-        AdmissionPipeline(dependencies, evaluator, opening, agent_rules),
         adapters.metrics,
         attempts.log_attempted_agent_write,
     )

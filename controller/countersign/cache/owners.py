@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from countersign.api.data_owners import DATA_OWNERS
+from countersign.api.data_owners import DATA_OWNERS, EPHEMERAL_OWNER_KINDS
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON
 from countersign.api.types import GroupResource, Losses, Target
 from countersign.kube.api import Api, ApiError
@@ -34,11 +34,6 @@ _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
 
 Anybody may write ownerReferences, and an encoded slash would read a whole collection.
 """
-
-_EPHEMERAL_OWNER_KINDS: Final = frozenset(
-    {"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"}
-)
-"""PVCs owned by these kinds are ephemeral."""
 
 _RELEVANT_METADATA_KEYS: Final = (
     *sorted({owner.label for owner in DATA_OWNERS.values()} - {""}),
@@ -172,7 +167,7 @@ def _is_ephemeral_owner(owner: JsonObject) -> bool:
                 (get_string(owner, "kind"), get_string(owner, "apiVersion").rpartition("/")[0]),
             )
         )
-        in _EPHEMERAL_OWNER_KINDS
+        in EPHEMERAL_OWNER_KINDS
     )
 
 

@@ -18,13 +18,15 @@ from countersign.api.names import GROUP, LABEL_KEPT
 from countersign.api.protected_kinds import (
     CREATOR_TRACKED_KINDS,
     DATA_KINDS,
+    FOLLOWED_KINDS,
+    KINDS,
     NAMESPACES,
     PVCS,
     SERVICES,
     get_losses_known_without_counting,
 )
 from countersign.api.retained_volumes import RETAIN
-from countersign.api.types import GroupResource, Losses, Mode, Target
+from countersign.api.types import GroupResource, Losses, Mode, OwnedWorkload, Target
 from countersign.cache.creators import CreatorFinder, trim_stateful_set
 from countersign.cache.discovery import (
     BUILT_IN_API_PATHS,
@@ -37,6 +39,7 @@ from countersign.cache.owners import (
     is_ephemeral_pvc,
     trim_to_ownership_fields,
 )
+from countersign.cache.workload_owners import create_workload_owner_resolver, find_owned_workloads
 from countersign.decision.own_work import NEVER_OWN
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import (
@@ -184,6 +187,10 @@ class ApiTargetReader:
                         target, timeout, allow_cached_reads=allow_cached_reads
                     )
                 )
+                if target.kind not in KINDS:
+                    lost = replace(
+                        lost, workloads=await self._list_owned_workloads(target, timeout)
+                    )
                 return (
                     await self._add_creators_to_losses_if_permitted(
                         target, lost, timeout, extra_protected_kinds
@@ -252,6 +259,27 @@ class ApiTargetReader:
             if get_string(service, "spec", "type") == "LoadBalancer"
             else lost
         )
+
+    async def _list_owned_workloads(
+        self, target: Target, timeout: float
+    ) -> tuple[OwnedWorkload, ...]:
+        """Raises ApiError, MalformedObjectError."""
+        within = f"/namespaces/{quote(target.namespace, safe='')}" if target.namespace else ""
+        kinds = sorted(FOLLOWED_KINDS, key=str)
+        listed = await asyncio.gather(
+            *(
+                self._list_objects(
+                    f"{BUILT_IN_API_PATHS[kind.group]}{within}/{kind.resource}",
+                    trim_to_ownership_fields,
+                    timeout,
+                    accept=METADATA_ONLY,
+                )
+                for kind in kinds
+            )
+        )
+        read = partial(self.read_target, timeout=timeout)
+        resolver = create_workload_owner_resolver(self._api, read, stop_at=[target.kind])
+        return await find_owned_workloads(target, dict(zip(kinds, listed, strict=True)), resolver)
 
     async def _add_creators_to_losses_if_permitted(
         self,

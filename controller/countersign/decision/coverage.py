@@ -71,12 +71,13 @@ def find_environments_for_deletion(
             cluster_state,
         )
     takes_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
-    runs = kind in RUNNING_KINDS or (
+    kinds = {kind, *(each.kind for each in (losses.workloads if losses else ()))}
+    runs = not kinds.isdisjoint(RUNNING_KINDS) or (
         kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(actor, Agent)
     )
 
     def protects_kind(environment: ProtectedEnvironment) -> bool:
-        return kind in environment.resources or (
+        return not kinds.isdisjoint(environment.resources) or (
             runs and are_workloads_protected(environment, actor, profile)
         )
 

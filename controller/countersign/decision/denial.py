@@ -277,6 +277,17 @@ def deny_because_history_is_unwritable(
     )
 
 
+def deny_without_copy(context: DenialContext, why: str) -> AdmissionAnswer:
+    """An agent may destroy what others created only while `undo` can restore it."""
+    return _build_denial(
+        Reason.NO_COPY,
+        _build_denial_status_causes("NoCopy", "", needs_human=True),
+        f"NO COPY FOR UNDO. {context.not_done_message}.",
+        why,
+        "Try no workaround. The person you work for can make this change.",
+    )
+
+
 def deny_dry_run(
     denial_details: DenialContext,
     required_approvals: int,

@@ -62,6 +62,8 @@ def is_recently_created_by_requester(
     `creator_names` is the result of `list_creator_names`. If `losses` is None, they have not been
     counted yet: the result is then provisional, and a live read must confirm it.
     """
+    if losses and losses.workloads and losses.volumes == 0:
+        return _owns_only_recent_own_workloads(environment, deletion, creator_names, now, losses)
     if (
         environment.own_work is None
         or created_at is None
@@ -103,6 +105,26 @@ def is_recently_created_by_requester(
         losses.volumes is not None
         and losses.creators is not None
         and losses.creators <= creator_names
+    )
+
+
+def _owns_only_recent_own_workloads(
+    environment: ProtectedEnvironment,
+    deletion: Deletion,
+    creator_names: frozenset[str],
+    now: datetime,
+    losses: Losses,
+) -> bool:
+    """An object that is protected only because it owns workloads is judged by those workloads."""
+    period = environment.own_work
+    if period is None or deletion.kind in environment.resources:
+        return False
+    return all(
+        each.creator in creator_names
+        and each.kind not in environment.resources
+        and each.created is not None
+        and now - each.created <= period
+        for each in losses.workloads
     )
 
 

@@ -32,6 +32,8 @@ class Reason(StrEnum):
     AFTER_REFUSAL = "AfterRefusal"
     # Denied: the deletion is approved, but the operator has not yet retained the volumes for `undo`
     NOT_KEPT = "NotKept"
+    # Denied: an agent would destroy something of other people's that the history cannot copy
+    NO_COPY = "NoCopy"
     LIMITED = "Limited"  # Denied: too many change requests are open, so no new one was opened
     # Denied (allowed for our custom resources): a dry run that would require approval. No change
     # request was created.

@@ -131,6 +131,17 @@ def decode_admission_review(body: bytes) -> Request:
     )
 
 
+def decode_review_header(start: bytes) -> Request | None:
+    """Parse who asks for what from the start of a review, or return None. The request has no
+    objects: the API server writes them after the other fields.
+    """
+    header, found, _ = start.partition(b',"object":')
+    try:
+        return decode_admission_review(header + b"}}") if found else None
+    except InvalidReviewError:
+        return None
+
+
 def check_utf8(body: bytes) -> None:
     """Raise ValueError if the body is not UTF-8. The decoder does not validate the fields that it
     skips.

@@ -16,7 +16,12 @@ from fastapi.routing import APIRoute
 from starlette.convertors import PathConvertor, register_url_convertor
 
 from countersign.api.names import MANUAL
-from countersign.http.admission_review import MAX_REVIEW_BYTES, InvalidReviewError
+from countersign.decision.request import Request as ReviewRequest
+from countersign.http.admission_review import (
+    MAX_REVIEW_BYTES,
+    InvalidReviewError,
+    decode_review_header,
+)
 from countersign.http.body_size import estimate_parsed_bytes, measure_unescaped_json_length
 from countersign.http.server import Connection
 
@@ -29,6 +34,15 @@ When it is used up, only bodies up to _SMALL_BODY_BYTES are answered.
 _SMALL_BODY_BYTES: Final = 128 * 1024
 
 _Handler = Callable[[Request], Coroutine[Any, Any, Response]]
+AnswerUnreadable = Callable[[ReviewRequest, HTTPStatus], Response | None]
+"""Answers a review whose objects cannot be read, given its header and the HTTP error that the API
+server gets otherwise.
+"""
+_UNREADABLE: Final = (
+    HTTPStatus.BAD_REQUEST,
+    HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+    HTTPStatus.TOO_MANY_REQUESTS,
+)
 
 
 class HttpReply(Response):
@@ -60,9 +74,12 @@ class ReviewLimits:
     """The memory that the bodies in progress take."""
 
 
-def create_admission_review_router(counters: EndpointCounters | None = None) -> APIRouter:
+def create_admission_review_router(
+    counters: EndpointCounters | None = None, *, answer_unreadable: AnswerUnreadable | None = None
+) -> APIRouter:
     """A router whose routes are ReviewRoutes, and count their requests in `counters`."""
-    return APIRouter(route_class=type("ReviewRoute", (ReviewRoute,), {"counters": counters}))
+    members = {"counters": counters, "answer_unreadable": answer_unreadable}
+    return APIRouter(route_class=type("ReviewRoute", (ReviewRoute,), members))
 
 
 class _SubpathConvertor(PathConvertor):
@@ -82,6 +99,7 @@ class ReviewRoute(APIRoute):
     """
 
     counters: ClassVar[EndpointCounters | None] = None
+    answer_unreadable: ClassVar[AnswerUnreadable | None] = None
 
     def __init__(self, path: str, endpoint: Callable[..., Any], **options: Any) -> None:
         options |= {"methods": set(), "operation_id": path}
@@ -89,12 +107,15 @@ class ReviewRoute(APIRoute):
 
     def get_route_handler(self) -> _Handler:
         call_endpoint, counters = super().get_route_handler(), self.counters
+        answer_unreadable = type(self).answer_unreadable
 
         async def handle_admission_review(request: Request) -> Response:
             if counters is not None:
                 counters.count_request()
             try:
-                response = await _call_with_time_and_memory_limits(call_endpoint, request)
+                response = await _call_with_time_and_memory_limits(
+                    call_endpoint, request, answer_unreadable
+                )
             except InvalidReviewError as error:
                 if counters is not None:
                     counters.count_malformed_request(error.status)
@@ -107,15 +128,28 @@ class ReviewRoute(APIRoute):
         return handle_admission_review
 
 
-async def _call_with_time_and_memory_limits(call_endpoint: _Handler, request: Request) -> Response:
+async def _call_with_time_and_memory_limits(
+    call_endpoint: _Handler, request: Request, answer_unreadable: AnswerUnreadable | None
+) -> Response:
     limits: ReviewLimits = request.app.state.review_limits
     _check_client_certificate(_get_connection(request), limits.callers)
     memory = _MemoryReservation(limits)
+    reader = _BodyReader(request)
     try:
         async with asyncio.timeout(limits.seconds):
-            body = await _receive_body(request, memory)
-            memory.reserve(estimate_parsed_bytes(body))
-            return await call_endpoint(_ReceivedRequest(request, body))
+            try:
+                body = await reader.read(memory)
+                memory.reserve(estimate_parsed_bytes(body))
+                return await call_endpoint(_ReceivedRequest(request, body))
+            except InvalidReviewError as error:
+                if answer_unreadable is None or error.status not in _UNREADABLE:
+                    raise
+                header = decode_review_header(reader.start)
+                response = answer_unreadable(header, error.status) if header else None
+                if response is None:
+                    raise
+                await reader.skip_rest()
+                return response
     except TimeoutError as error:
         raise InvalidReviewError(
             f"The review did not arrive, or was not decided, within {limits.seconds:g} seconds. Retry the request; if it persists, tell your platform team.",
@@ -168,23 +202,44 @@ class _MemoryReservation:
         self._limits.reserved_bytes -= self._bytes
 
 
-async def _receive_body(request: Request, memory: _MemoryReservation) -> bytes:
-    connection, chunks, size = _get_connection(request), [], 0
-    while True:
+class _BodyReader:
+    """Receives the body of one request. `start` holds its first bytes, also after an error."""
+
+    def __init__(self, request: Request) -> None:
+        self._request = request
+        self._has_more = True
+        self.start = b""
+
+    async def read(self, memory: _MemoryReservation) -> bytes:
+        """Raises InvalidReviewError."""
+        chunks = []
+        size = 0
+        while self._has_more:
+            chunk = await self._receive_chunk()
+            chunks.append(chunk)
+            self.start += chunk[: _SMALL_BODY_BYTES - len(self.start)]
+            # reserve twice the size: once for the chunks, once for the joined body
+            memory.reserve(2 * len(chunk))
+            size += measure_unescaped_json_length(chunk)
+            if size > MAX_REVIEW_BYTES:
+                raise InvalidReviewError(
+                    f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",
+                    HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+                )
+        return b"".join(chunks)
+
+    async def skip_rest(self) -> None:
+        """The API server may ignore an answer that arrives before it has sent the whole body."""
+        while self._has_more:
+            await self._receive_chunk()
+
+    async def _receive_chunk(self) -> bytes:
         # If the client has disconnected, the body ends here, and is not valid JSON.
-        message = await request.receive()
-        connection.record_activity()
-        chunks.append(message.get("body", b""))
-        # reserve twice the size: once for the chunks, once for the joined body
-        memory.reserve(2 * len(chunks[-1]))
-        size += measure_unescaped_json_length(chunks[-1])
-        if size > MAX_REVIEW_BYTES:
-            raise InvalidReviewError(
-                f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",
-                HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
-            )
-        if not message.get("more_body"):
-            return b"".join(chunks)
+        message = await self._request.receive()
+        _get_connection(self._request).record_activity()
+        self._has_more = bool(message.get("more_body"))
+        chunk: bytes = message.get("body", b"")
+        return chunk
 
 
 class _ReceivedRequest(Request):

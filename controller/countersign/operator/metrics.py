@@ -44,6 +44,11 @@ class OperatorMetrics:
         self._history_unwritable = gauge(
             "countersign_history_unwritable", "1 while a test write to the history fails."
         )
+        self._history_shares = gauge(
+            "countersign_history_share_used",
+            "How full an agent's share of the history is. At 1, it may destroy nothing more that others created. Absent while it has destroyed nothing.",
+            ["agent"],
+        )
         self._released_volumes = gauge(
             "countersign_released_volumes",
             "Volumes that retainVolumes: Always retains after their PVCs were deleted; 0 on standbys.",
@@ -124,6 +129,11 @@ class OperatorMetrics:
 
     def set_history_unwritable(self, is_unwritable: bool) -> None:
         self._history_unwritable.set(1 if is_unwritable else 0)
+
+    def set_history_shares(self, used_by_agent: Mapping[str, float]) -> None:
+        self._history_shares.clear()
+        for agent, used in used_by_agent.items():
+            self._history_shares.labels(agent).set(used)
 
     def set_released_volumes(self, count: int, size: float) -> None:
         self._released_volumes.set(count)

@@ -16,7 +16,7 @@ from typing import Any, Final
 from countersign.api.digests import _has_countersign_prefix, hash_canonical_json
 from countersign.api.names import SIGNED_API_VERSION
 from countersign.api.protected_kinds import KINDS
-from countersign.api.types import Change, ChangeRequest, Target
+from countersign.api.types import Change, ChangeRequest, OwnedWorkload, Target
 from countersign.kube.document import JsonObject, get_mapping, get_string, render_canonical_json
 from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 
@@ -137,11 +137,13 @@ def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
     )
 
 
-def format_lost_pvc_lines(pvc_names: Sequence[str]) -> tuple[str, ...]:
-    """Return a human-readable line for each PVC that is deleted with the target."""
-    return _limit_line_count(
-        [_join_and_truncate(f"claim {name}", ": ", "deleted with it") for name in pvc_names]
-    )
+def format_owned_object_lines(
+    pvc_names: Sequence[str], workloads: Sequence[OwnedWorkload]
+) -> tuple[str, ...]:
+    """Return a human-readable line for each object that is deleted with the target."""
+    names = [f"claim {name}" for name in pvc_names]
+    names += [f"{each.kind} {each.namespace}/{each.name}" for each in workloads]
+    return _limit_line_count([_join_and_truncate(name, ": ", "deleted with it") for name in names])
 
 
 def format_value_lines(values: Sequence[tuple[str, Any]]) -> tuple[str, ...]:

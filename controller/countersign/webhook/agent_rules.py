@@ -21,7 +21,7 @@ from countersign.agent_rules.table import RULES
 from countersign.api.deletion_triggers import DELETION_TRIGGERS, DeletionTrigger
 from countersign.api.history import get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.types import Mode, Target
+from countersign.api.types import Mode, Profile, Target
 from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.classify import AccessRequest, Deletion
@@ -87,6 +87,7 @@ class AgentRuleEvaluator:
         unkept: bool = False,
         extra_triggers: Sequence[DeletionTrigger] = (),
         namespace: str = "countersign",
+        profile: Profile = Profile.STANDARD,
     ) -> None:
         """`unkept` says whether the history omits the contents of Secrets. `namespace` is
         Countersign's own namespace.
@@ -96,6 +97,7 @@ class AgentRuleEvaluator:
             row for row in list_rules(extra_triggers) if unkept or not row.only_unrecorded_secrets
         ]
         self._triggers = (*DELETION_TRIGGERS, *extra_triggers)
+        self._profile = profile
         self._clock = clock
         self._live = live
         self._account_tracker = account_tracker
@@ -221,6 +223,7 @@ class AgentRuleEvaluator:
             rule.account.evaluate(build_cel_variables_for_request(request, read))
             if rule.account
             else "",
+            profile=self._profile,
         )
 
     async def _evaluate_rule(

@@ -5,12 +5,11 @@ only when its volumes are retained and the history can record it.
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Losses
 from countersign.cache.views import LiveReadResult
 from countersign.decision import denial
 from countersign.decision.decide import AllowVerdict, DenyVerdict, get_permanent_losses_of_change
-from countersign.decision.request import Operation, Request
+from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
 from countersign.webhook.denials import deny_invalid_custom_resource, gather_denial_message_inputs
@@ -19,7 +18,7 @@ from countersign.webhook.evaluate import Evaluation, needs_data_retention
 from countersign.webhook.scale_down import deny_if_scale_to_zero_deletes_pvcs
 
 BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
-"""/history skips requests that are allowed for these reasons. The review records them itself."""
+"""The reasons to allow a change that a person has signed for."""
 
 _DESPITE_PROTECTION: Final = BY_APPROVAL | {Reason.OWN_WORK}
 """The reasons to allow a change that an environment in Enforce mode protects."""
@@ -112,21 +111,3 @@ def _serialize_data_losses(losses: Losses | None) -> dict[str, int]:
     """The losses in the format of a ChangeRequest's spec; empty if they were not counted."""
     counts = {"volumes": losses.volumes, "loadBalancers": losses.load_balancers} if losses else {}
     return {name: count for name, count in counts.items() if count is not None}
-
-
-async def record_allowed_request_in_history(
-    dependencies: WebhookDependencies, request: Request, answer: AdmissionAnswer, *, rules: bool
-) -> None:
-    """Record an allowed request that neither /history nor `build_allow_response` records."""
-    if dependencies.history is None or not answer.allowed:
-        return
-    if answer.reason in BY_APPROVAL:
-        is_unrecorded = rules or request.operation is not Operation.DELETE
-    else:
-        is_unrecorded = (
-            not rules
-            and (request.operation, request.kind) == (Operation.DELETE, NAMESPACES)
-            and bool(answer.audit.get("agents"))
-        )
-    if is_unrecorded:
-        await dependencies.history.record_allowed_write(request)

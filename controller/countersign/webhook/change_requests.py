@@ -29,7 +29,7 @@ from countersign.kube.document import get_string, get_uid
 from countersign.kube.errors import CannotDecideError
 from countersign.signatures.statement import (
     compute_requested_change_digest,
-    format_lost_pvc_lines,
+    format_owned_object_lines,
     list_valid_names_for_change_request,
     render_text_to_sign,
 )
@@ -257,8 +257,8 @@ def draft_change_request(
     """
     who, change = decision_inputs.who, decision_inputs.change_to_approve.change
     losses = Losses() if decision_inputs.scale_to_zero else losses
-    if losses.claims and not change.lines:
-        change = replace(change, lines=format_lost_pvc_lines(losses.claims))
+    if not change.lines:
+        change = replace(change, lines=format_owned_object_lines(losses.claims, losses.workloads))
     draft = ChangeRequest(
         meta=Meta(name=""),
         cluster=decision_inputs.snapshot.cluster,

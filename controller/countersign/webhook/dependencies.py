@@ -40,8 +40,12 @@ class StoreUnwritableError(CannotDecideError):
 class DeletionRecorder(Protocol):
     """Records what a review allows, so that it can be undone (features/undo/history)."""
 
-    async def record_allowed_write(self, request: Request) -> None:
-        """Record an allowed write. A failure does not stop the write."""
+    async def record_decided_write(
+        self, request: Request, allow: AdmissionAnswer
+    ) -> AdmissionAnswer:
+        """Record a write that is about to be allowed. Return `allow`, or a denial if the write needs
+        a copy and gets none. Raises CannotDecideError.
+        """
 
     async def wait_until_deletion_can_be_recorded(
         self, request: Request, approved_request: ChangeRequest | None, max_seconds: float

@@ -11,7 +11,6 @@ from countersign.kube.api import Api
 from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies
 from countersign.webhook.evaluate import ChangeEvaluator
 from countersign.webhook.metrics import PrometheusMetrics
-from countersign.webhook.review import AdmissionPipeline
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,8 +21,6 @@ class WebhookContext:
     api: Api
     dependencies: WebhookDependencies
     evaluator: ChangeEvaluator
-    review: AdmissionPipeline
-    """Decides as /validate does, without any feature."""
     metrics: PrometheusMetrics
     log_attempt: Callable[[Request], None]
     """Writes an agent's request, on which the core does not decide, to the decision log."""

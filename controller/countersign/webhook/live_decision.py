@@ -79,9 +79,9 @@ async def does_target_object_exist(
         )
     except CannotDecideError:
         losses = facts.losses.get(target)
-        if target.kind in KINDS or losses is None or not losses.claims:
+        if target.kind in KINDS or losses is None or not (losses.claims or losses.workloads):
             raise
         # The webhook may lack permission to read this kind. Assume that the object exists, since
-        # PVCs name its UID as their owner.
+        # other objects name its UID as their owner.
         return True
     return live is not None and get_uid(live) == target.uid

@@ -3,7 +3,8 @@
 1. Identify the requester, and classify the request.
 2. Decide from the cache.
 3. Before an allow, decide again from a live read (invariant 6).
-4. Build the answer. For a denial, open the change request.
+4. Build the answer. For a denial, open the change request. For an allow, copy to the history what
+   the write destroys.
 5. Record the decision (invariant 11).
 
 A review never raises: every error becomes a denial (invariant 1).
@@ -38,11 +39,7 @@ from countersign.webhook.agent_rules import (
     add_rule_name_to_logs,
     deny_by_rule_needing_no_lookup,
 )
-from countersign.webhook.allows import (
-    build_allow_response,
-    record_allowed_request_in_history,
-    wait_until_history_can_record_deletion,
-)
+from countersign.webhook.allows import build_allow_response, wait_until_history_can_record_deletion
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields
 from countersign.webhook.approvals import ApprovalValidator, RecentApprovals
 from countersign.webhook.change_requests import ChangeRequestOpener
@@ -99,9 +96,6 @@ class AdmissionPipeline:
             return str(error)
         return ""
 
-    def matches_agent_rule(self, request: Request) -> bool:
-        return bool(self._agent_rules.find_matching_rules(request))
-
     async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool = False
     ) -> AdmissionAnswer:
@@ -113,19 +107,16 @@ class AdmissionPipeline:
         # steps 1 to 4: classify the request and decide
         answer = await self._decide_or_deny_on_error(request, deadline, rules=rules)
         # step 5: record the decision
-        return await self._record_decision(request, answer, started, rules=rules)
-
-    async def simulate_admission_review(
-        self, dry_run_request: Request, *, deadline: float, rules: bool
-    ) -> AdmissionAnswer:
-        """Steps 1 to 4 for a dry run that no client has sent. Nothing is recorded or counted."""
-        return await self._decide_or_deny_on_error(dry_run_request, deadline, rules=rules)
+        return self._record_decision(request, answer, started)
 
     async def _decide_or_deny_on_error(
         self, request: Request, deadline: float, *, rules: bool
     ) -> AdmissionAnswer:
+        history = self._dependencies.history
         try:
-            return await self._decide_admission_request(request, deadline, rules=rules)
+            answer = await self._decide_admission_request(request, deadline, rules=rules)
+            if answer.allowed and history is not None:
+                answer = await history.record_decided_write(request, answer)
         except CannotDecideError as error:
             response = denial.deny_on_internal_error(str(error))
         except CountersignError as error:
@@ -133,6 +124,8 @@ class AdmissionPipeline:
         except Exception:  # noqa: BLE001  # fail closed: every error is a denial (invariant 1)
             _log.exception("review %s failed", request.uid)
             response = denial.deny_on_internal_error("an internal error; see the webhook's log.")
+        else:
+            return answer
         return deny_after_error(self._dependencies, request, response)
 
     async def _decide_admission_request(
@@ -311,8 +304,8 @@ class AdmissionPipeline:
             )
         raise CannotDecideError(CONTENDED)
 
-    async def _record_decision(
-        self, request: Request, answer: AdmissionAnswer, started_at: float, *, rules: bool
+    def _record_decision(
+        self, request: Request, answer: AdmissionAnswer, started_at: float
     ) -> AdmissionAnswer:
         """Step 5. If the decision log cannot be written, the request is denied."""
         dependencies, metrics = self._dependencies, self._dependencies.metrics
@@ -322,7 +315,6 @@ class AdmissionPipeline:
             request,
             denial.deny_on_internal_error("the decision could not be recorded."),
         )
-        await record_allowed_request_in_history(dependencies, request, answer, rules=rules)
         metrics.observe_decision(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
         )

@@ -6,11 +6,11 @@ import pytest
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.types import GroupResource, Target
-from countersign.cache.owners import OwnerResolver
+from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
 from countersign.operator.protection import observed_owners
 from countersign.operator.protection.observed_owners import (
     MAX_OBJECTS_PER_KIND,
-    DataOwnerTracker,
+    OwnerTracker,
     group_data_owners_by_kind,
 )
 from tests.cache._owner_chain import OwnershipGraph
@@ -29,7 +29,7 @@ class OwnerTrackerHarness:
     def __init__(self, **owned_by):
         self.family = OwnershipGraph(**owned_by)
         self.woken = 0
-        self.owners = DataOwnerTracker(
+        self.owners = OwnerTracker(
             lambda: OwnerResolver(self.family.api, self.family.read), self._wake
         )
 
@@ -116,18 +116,29 @@ def test_too_many_pvc_owners_of_one_kind_make_the_webhook_match_the_whole_kind(c
     assert (CONFIG_MAPS, "map-1") in found.objects
 
 
-def test_pvc_owners_of_already_protected_kinds_get_no_extra_webhook_rule():
-    claim, cluster = (
-        Target("", "v1", "persistentvolumeclaims", "x", "shop", "1"),
-        Target("postgresql.cnpg.io", "v1", "clusters", "x", "shop", "2"),
+async def test_pvc_owners_of_already_protected_kinds_get_no_extra_webhook_rule():
+    operator = OwnerTrackerHarness(claim="Database/db")
+    operator.owners = OwnerTracker(
+        lambda: OwnerResolver(operator.family.api, operator.family.read), list, {DATABASES}
     )
-    assert group_data_owners_by_kind([claim, cluster]) == ObservedOwners()
+    assert await operator.send_pvc_events("claim") == ObservedOwners()
+
+
+def test_kinds_that_own_only_workloads_are_marked():
+    apps = GroupResource("example.com", "apps")
+    of_data = ObservedOwners(frozenset({DATABASES}), frozenset({(CONFIG_MAPS, "1")}))
+    of_workloads = ObservedOwners(frozenset({DATABASES, apps}), frozenset({(CONFIG_MAPS, "2")}))
+    assert of_data.add_workload_owners(of_workloads) == ObservedOwners(
+        frozenset({DATABASES, apps}),
+        frozenset({(CONFIG_MAPS, "1"), (CONFIG_MAPS, "2")}),
+        kinds_without_data=frozenset({apps}),
+    )
 
 
 def test_namespace_and_pvc_with_the_same_name_are_tracked_separately():
     operator = OwnerTrackerHarness(shop="Database/db")
     claim = operator.family.object("shop", namespace="")
     operator.owners.handle_watch_event("ADDED", claim)
-    elsewhere = {"metadata": {"name": "shop", "namespace": "other"}}
+    elsewhere = {"metadata": {"name": "shop", "namespace": "other", "uid": "another"}}
     operator.owners.handle_watch_event("DELETED", elsewhere)
-    assert list(operator.owners._owned) == ["/shop"]
+    assert list(operator.owners._owned.values()) == [trim_to_ownership_fields(claim)]

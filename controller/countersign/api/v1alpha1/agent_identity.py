@@ -22,6 +22,7 @@ from countersign.api.v1alpha1.base import (
     Time,
     Username,
     build_validation_rule,
+    is_in_force,
     parse_meta_and_spec,
 )
 from countersign.kube.document import JsonObject, get_mapping
@@ -270,6 +271,7 @@ def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
         sponsor_from_username=spec.sponsor_from == "Username",
         suspension=suspension if is_active else None,
         ended_suspension=None if is_active else suspension,
+        in_force=is_in_force(obj),
     )
 
 

@@ -29,7 +29,7 @@ from countersign.api.digests import compute_deletion_digest
 from countersign.api.names import API_VERSION, GROUP
 from countersign.api.types import Meta, Namespace
 from countersign.kube import durations, times
-from countersign.kube.document import JsonObject, get_list, get_string, get_string_map
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
 from countersign.kube.errors import MalformedObjectError
 
 # These patterns must not contain backslashes, because each is also a CEL string literal in the
@@ -269,6 +269,16 @@ def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tupl
         object_description=f"{kind.crd_name}/{meta.name}",
         field_name="spec",
         kubectl_explain_resource=kind.plural,
+    )
+
+
+def is_in_force(obj: JsonObject) -> bool:
+    """Whether the condition `InForce` is true for the object's current generation."""
+    generation = get_mapping(obj, "metadata").get("generation")
+    return any(
+        (each.get("type"), each.get("status")) == ("InForce", "True")
+        and each.get("observedGeneration") == generation
+        for each in map(get_mapping, get_list(obj, "status", "conditions"))
     )
 
 

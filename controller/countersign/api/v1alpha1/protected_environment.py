@@ -44,6 +44,7 @@ from countersign.api.v1alpha1.base import (
     Username,
     build_validation_rule,
     declare_list_type_map,
+    is_in_force,
     parse_meta_and_spec,
 )
 from countersign.api.v1alpha1.cloud import CloudAccountModel
@@ -461,6 +462,7 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
         people_confirm=bool(spec.people_confirm),
         retain_volumes=spec.retain_volumes or RetainVolumes.ON_APPROVAL,
         excluded_storage_classes=spec.excluded_storage_classes or (),
+        in_force=is_in_force(obj),
     )
 
 

@@ -31,6 +31,7 @@ def add_undo_to_operator(
         operator_context.clock,
         operator_context.watches,
         objects,
+        operator_context.metrics.set_history_shares,
         namespace=settings.namespace,
         size=settings.history_mib * 2**20,
     )

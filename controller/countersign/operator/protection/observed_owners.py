@@ -1,5 +1,5 @@
-"""Finds objects that own PVCs or namespaces, so that the operator can add them to the webhook
-configuration.
+"""Finds objects that own PVCs, namespaces or workloads, so that the operator can add them to the
+webhook configuration.
 
 The API server then calls the webhook when an agent deletes one of them.
 
@@ -9,7 +9,7 @@ delete all others, even while the webhook is down.
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from typing import Final
 
 from countersign.api.data_owners import ObservedOwners
@@ -17,7 +17,7 @@ from countersign.api.names import GROUP
 from countersign.api.protected_kinds import DATA_KINDS
 from countersign.api.types import GroupResource, ProtectedEnvironment, Target
 from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
-from countersign.kube.document import JsonObject, get_list, get_namespaced_name
+from countersign.kube.document import JsonObject, get_list, get_uid
 from countersign.operator.reports import Condition
 
 MAX_OBJECTS_PER_KIND: Final = 200
@@ -35,14 +35,20 @@ _RESCAN_INTERVAL_AFTER_ERROR: Final = 60.0
 _PAUSE_AFTER_CHANGE: Final = 5.0
 
 
-class DataOwnerTracker:
-    """Finds the owners of PVCs and namespaces.
+class OwnerTracker:
+    """Finds the owners of the objects that it is shown, except owners of `protected_kinds`.
 
     `handle_watch_event` takes events on these objects, `resolve_new_owners` reads their owners, and
     `run` calls that after each event.
     """
 
-    def __init__(self, ancestry: Callable[[], OwnerResolver], wake: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        ancestry: Callable[[], OwnerResolver],
+        wake: Callable[[], None],
+        protected_kinds: Container[GroupResource] = DATA_KINDS,
+    ) -> None:
+        self._protected_kinds = protected_kinds
         self._make = ancestry
         self._wake = wake
         self._owned: dict[str, JsonObject] = {}
@@ -55,7 +61,7 @@ class DataOwnerTracker:
         self.observed = ObservedOwners()
 
     def handle_watch_event(self, event: str, document: JsonObject) -> None:
-        key = get_namespaced_name(document)
+        key = get_uid(document)
         known = self._owned.pop(key, None)
         if event == "DELETED" or not get_list(document, "metadata", "ownerReferences"):
             return
@@ -88,7 +94,11 @@ class DataOwnerTracker:
         new, self._new = self._new, {}
         for document in new.values():
             above = await self._ancestry.find_owners(document)
-            self._owners.update((owner.uid, owner) for owner in above.owners)
+            self._owners.update(
+                (owner.uid, owner)
+                for owner in above.owners
+                if owner.kind not in self._protected_kinds
+            )
             self._unreadable_kinds.update(above.unreadable)
         found = group_data_owners_by_kind(self._owners.values(), self._kinds)
         if found == self.observed:
@@ -123,8 +133,6 @@ def group_data_owners_by_kind(
     """
     kinds, objects = set(already_protected_kinds), set()
     for owner in owners:
-        if owner.kind in DATA_KINDS:
-            continue
         if owner.group in ("", "apps", "batch") or owner.group.endswith(".k8s.io"):
             objects.add((owner.kind, owner.uid))
         else:

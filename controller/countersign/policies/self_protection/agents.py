@@ -9,10 +9,21 @@ or drop requests before authorization, such as the operator's repairs or a revie
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.history import get_history_namespace
-from countersign.api.names import GROUP, RBAC
-from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string_list
-from countersign.policies.matching import build_object_name_cel
+from countersign.api.history import DISCARD_OPTION, ENTRY_KEY, get_history_namespace
+from countersign.api.names import GROUP, LABEL_HISTORY, LABEL_KEPT, RBAC
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
+from countersign.kube.cel import (
+    join_with_and,
+    join_with_or,
+    negate,
+    quote_string,
+    quote_string_list,
+)
+from countersign.policies.matching import (
+    USERNAME,
+    build_is_builtin_controller_cel,
+    build_object_name_cel,
+)
 from countersign.policies.objects import (
     NAMESPACES,
     OWN_KINDS,
@@ -24,6 +35,7 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_named_match_condition,
     build_namespace_name_selector,
+    build_operation_in_cel,
     build_resource_in_cel,
     build_validating_policy,
     build_validation,
@@ -47,20 +59,17 @@ _AUTH_API_GROUPS: Final = ("authentication.k8s.io", "authorization.k8s.io")
 """A webhook for these API groups sees everybody's tokens, and can rewrite an access review so that
 it checks a different user.
 """
+_REMOVES_WEBHOOK: Final = "oldObject != null && oldObject.?webhooks.orValue([]).exists(old, object == null || !object.?webhooks.orValue([]).exists(new, new.name == old.name))"
 _ASK_SPONSOR: Final = "ask the person you work for to do it."
 
 
 def build_policies_restricting_agents(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
-    return (
-        [
-            *_build_restricted_kinds_policy(cluster_config, agent_shards),
-            *_build_countersign_namespace_policy(cluster_config, agent_shards),
-        ]
-        if agent_shards
-        else []
+    restricted = (
+        _build_restricted_kinds_policy(cluster_config, agent_shards) if agent_shards else []
     )
+    return [*restricted, *_build_countersign_namespace_policy(cluster_config, agent_shards)]
 
 
 def _build_restricted_kinds_policy(
@@ -69,7 +78,7 @@ def _build_restricted_kinds_policy(
     ours = f'request.resource.group == "{GROUP}"'
     permissions = f'request.resource.group == "{RBAC}"'
     flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
-    asked = f"object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {quote_string_list((GROUP, *_AUTH_API_GROUPS, '*'))})))"
+    asked = f"object != null && object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {quote_string_list((GROUP, *_AUTH_API_GROUPS, '*'))})))"
     spec = build_agent_policy_spec(
         agent_shards,
         build_match_constraints(
@@ -88,7 +97,9 @@ def _build_restricted_kinds_policy(
                 ["CREATE", "UPDATE", "DELETE"],
             ),
             ResourceRule(
-                "admissionregistration.k8s.io", _WEBHOOK_CONFIGURATIONS, ["CREATE", "UPDATE"]
+                "admissionregistration.k8s.io",
+                _WEBHOOK_CONFIGURATIONS,
+                ["CREATE", "UPDATE", "DELETE"],
             ),
         ),
         [
@@ -103,6 +114,16 @@ def _build_restricted_kinds_policy(
                     )
                 ),
                 f"Agents may not create webhooks for {GROUP}, {' or '.join(_AUTH_API_GROUPS)}, or for all API groups: name the groups that it needs, or {_ASK_SPONSOR}",
+            ),
+            build_validation(
+                negate(
+                    join_with_and(
+                        build_resource_in_cel(_WEBHOOK_CONFIGURATIONS),
+                        "variables.agent",
+                        _REMOVES_WEBHOOK,
+                    )
+                ),
+                f"Agents may not delete webhook configurations or remove webhooks from them, since the history cannot record that: {_ASK_SPONSOR}",
             ),
             build_validation(
                 negate(join_with_and(ours, "variables.agent")),
@@ -175,7 +196,27 @@ def _build_countersign_namespace_policy(
             build_validation(
                 "!variables.agent",
                 f"Agents may not change Countersign's own namespace or anything in it: {_ASK_SPONSOR}",
-            )
+            ),
+            build_validation(
+                negate(_build_cleaner_deletes_undo_data_cel(cluster_config)),
+                "Countersign needs this object for `undo`, although no pod uses it, and deletes it when it expires. "
+                f"Exclude the namespaces {' and '.join(ours)} from this job. To delete it now, run: kubectl countersign discard",
+            ),
         ],
     }
     return build_validating_policy(cluster_config, NAME_INSIDE, spec)
+
+
+def _build_cleaner_deletes_undo_data_cel(cluster_config: ClusterConfig) -> str:
+    """Return CEL that matches a ServiceAccount that deletes what `undo` needs, as jobs that clean
+    up unused ConfigMaps and Secrets do. They do not send the option `DISCARD_OPTION`.
+    """
+    labels = quote_string_list((LABEL_HISTORY, LABEL_KEPT, ENTRY_KEY))
+    return join_with_and(
+        build_operation_in_cel("DELETE"),
+        f"{USERNAME}.startsWith({quote_string(SERVICE_ACCOUNT_PREFIX)})",
+        f"{USERNAME} != {quote_string(cluster_config.operator_username)}",
+        negate(build_is_builtin_controller_cel()),
+        f"{labels}.exists(key, key in oldObject.metadata.?labels.orValue({{}}))",
+        negate(f"request.?options.{DISCARD_OPTION}.hasValue()"),
+    )

@@ -134,7 +134,10 @@ def _build_cluster_and_namespaced_webhooks(
     deletes = build_operation_in_cel("DELETE")
     if for_humans:
         deletes = join_with_or(deletes, _match_update_that_causes_deletion())
-    custom_kinds = [*cluster_config.observed.kinds, *list_extra_protected_kinds(environments)]
+    observed = cluster_config.observed.kinds
+    if not for_humans:
+        observed -= cluster_config.observed.kinds_without_data
+    custom_kinds = [*observed, *list_extra_protected_kinds(environments)]
 
     covered_kinds = (
         _list_protected_kinds(cluster_config, already_matched_environments)

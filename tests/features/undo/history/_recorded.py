@@ -11,6 +11,7 @@ from countersign.features.undo.cli.history_reader import (
     read_live_objects,
 )
 from countersign.features.undo.history.plan import plan_undo
+from countersign.http.admission_review import decode_admission_review
 from countersign.kube.document import parse_json, render_canonical_json
 from tests.support.objects import KIRO
 from tests.support.replicas import WebhookScenario
@@ -44,9 +45,23 @@ class HistoryHarness:
             "subjects": [{"namespace": "countersign"}],
         }
         self.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{STORE}", binding)
-        [self.recorder] = [
-            each.recorder for each in self.replica.services.extensions if each.recorder
-        ]
+        [extension] = [each for each in self.replica.services.extensions if each.recorder]
+        self.recorder = extension.recorder
+        self.endpoint = extension.secret_paths["/history"].__self__
+        self.drain = extension.finish
+        self.report_in_force()
+
+    def report_in_force(self):
+        """Writes what the operator reports once the API server applies the current settings."""
+        for plural in ("agentidentities", "protectedenvironments"):
+            for each in self.world.list_objects(plural):
+                generation = each["metadata"].get("generation")
+                condition = {"type": "InForce", "status": "True", "observedGeneration": generation}
+                self.world.update(
+                    plural,
+                    each["metadata"]["name"],
+                    lambda stored, new=condition: stored.update(status={"conditions": [new]}),
+                )
 
     def show(self, operation, plural, old, new, by=KIRO, **more):
         self.world.now += timedelta(seconds=1)
@@ -63,16 +78,14 @@ class HistoryHarness:
         request["resource"] = {"group": group, "version": "v1", "resource": plural}
 
         async def post():
-            reply = await self.recorder.handle_admission_review(
-                render_canonical_json(
-                    {
-                        "apiVersion": "admission.k8s.io/v1",
-                        "kind": "AdmissionReview",
-                        "request": request,
-                    }
-                ).encode()
-            )
-            await self.recorder.drain_background_writes()
+            review = {
+                "apiVersion": "admission.k8s.io/v1",
+                "kind": "AdmissionReview",
+                "request": request,
+            }
+            body = render_canonical_json(review).encode()
+            reply = await self.endpoint.answer_review(decode_admission_review(body))
+            await self.drain()
             return parse_json(reply.body)["response"]
 
         return asyncio.run(post())
@@ -84,16 +97,16 @@ class HistoryHarness:
     def change(self, name="settings", plural="configmaps", *, by=KIRO, stored=True, **data):
         old = self.world.get(plural, name, namespace="payments")
         new = {**deepcopy(old), "data": old.get("data", {}) | data}
-        if by:
-            self.show("UPDATE", plural, old, new, by)
-        if stored:
+        answer = self.show("UPDATE", plural, old, new, by) if by else None
+        if stored and (answer is None or answer["allowed"]):
             self.world.put(build_api_path(plural, name, namespace="payments"), new)
+        return answer
 
     def delete(self, name="settings", plural="configmaps", *, by=KIRO, stored=True, **more):
         answer = self.show(
             "DELETE", plural, self.world.get(plural, name, namespace="payments"), None, by, **more
         )
-        if stored:
+        if stored and answer["allowed"]:
             self.world.delete(plural, name, namespace="payments")
         return answer
 
@@ -109,9 +122,11 @@ class HistoryHarness:
         store = HistoryStore(self)
         return store.load_entry_bodies(store.list_entries(HistoryFilter()))
 
-    def step(self, **wishes):
+    def steps(self, **wishes):
         changes = self.changes()
-        [step] = plan_undo(
-            changes, read_live_objects(self, (each.entry.place for each in changes)), **wishes
-        )
+        live = read_live_objects(self, (each.entry.place for each in changes))
+        return plan_undo(changes, live, **wishes)
+
+    def step(self, **wishes):
+        [step] = self.steps(**wishes)
         return step

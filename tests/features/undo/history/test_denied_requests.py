@@ -70,7 +70,7 @@ def test_validating_webhook_records_an_approved_write_in_the_history(kept):
         answer = await main.review.answer_admission_request(
             stop, deadline=main.clock.monotonic() + 8
         )
-        await kept.recorder.drain_background_writes()
+        await kept.drain()
         return answer.allowed
 
     assert (run_sync(send()), list_history_entries(kept)) == (False, [])

@@ -129,7 +129,7 @@ def test_old_value_is_recorded_even_if_the_new_one_is_too_large(kept):
     kept.create(data={"a": "old"})
     kept.change(a=generate_random_text(1_100_000))
     assert kept.step().wanted["data"] == {"a": "old"}
-    assert "too large" in kept.delete()["warnings"][0]
+    assert "too large" in kept.delete(by="erin")["warnings"][0]
 
 
 def test_no_ops_dry_runs_and_denied_requests_are_not_recorded(kept):
@@ -156,15 +156,16 @@ def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(kept, 
     kept.create("theirs", data={"a": generate_random_text(30_000)})
     kept.change("theirs", a="", by="erin")
     for number in range(70):
-        kept.create(str(number), data={"a": generate_random_text(30_000)})
+        kept.create(str(number), data={"a": generate_random_text(30_000)}, by=KIRO)
         if flood == "updates":
             kept.change(str(number), a="")
         else:
             kept.delete(str(number))
-    assert prune_history(kept).keys() & {"key", "theirs", "0", "69"} == {"key", "theirs", "69"}
-    assert {
-        pool: list(agents) for pool, agents in HistoryStore(kept).read_eviction_times().items()
-    } == {flood: ["kiro"]}
+    prune_history(kept)
+    left = {each.entry.place.name for each in kept.changes() if each.entry.operation != "CREATE"}
+    assert left & {"key", "theirs", "0", "69"} == {"key", "theirs", "69"}
+    evicted = HistoryStore(kept).read_eviction_times()
+    assert {pool: list(agents) for pool, agents in evicted.items()} == {flood: ["kiro"]}
     assert prune_history(kept, 7 * DAY) == {}
 
 
@@ -241,15 +242,13 @@ def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_reco
 
 
 async def test_history_endpoint_answers_only_at_its_exact_path(kept):
-    app = _require_secret_path(
-        Response(status_code=200), "/history", kept.recorder.get_webhook_path
-    )
+    app = _require_secret_path(Response(status_code=200), "/history", kept.endpoint.get_path)
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://webhook"
     ) as client:
         answers = [
             (await client.post(path)).status_code
-            for path in ("/history", "/history/ü", kept.recorder.get_webhook_path(), "/validate")
+            for path in ("/history", "/history/ü", kept.endpoint.get_path(), "/validate")
         ]
     assert answers == [404, 404, 200, 200]
 

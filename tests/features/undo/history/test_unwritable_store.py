@@ -170,7 +170,7 @@ def test_deletion_in_a_terminating_namespace_waits_for_the_history_only_if_a_ret
 ):
     kept.create()
     kept.api.failing[build_write_call("configmaps")] = error
-    assert kept.delete(stored=False)["allowed"]  # Ordinary work never waits for the store.
+    assert kept.delete(by=FLUX, stored=False)["allowed"]  # Ordinary work does not wait.
     mark_namespace_terminating(kept)
     if waits:
         with pytest.raises(InvalidReviewError):

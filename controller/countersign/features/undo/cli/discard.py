@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
+from countersign.api.history import DISCARD_OPTION
 from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient, KubectlError
@@ -264,7 +265,9 @@ def discard_history_entries(
             *(["secrets"] if entry.sealed else []),
         ):
             try:
-                cluster.send_raw_request("delete", f"{store.root}/{resource}/{entry.name}")
+                cluster.send_raw_request(
+                    "delete", f"{store.root}/{resource}/{entry.name}?{DISCARD_OPTION}=false"
+                )
             except KubectlError as error:
                 if not error.is_not_found:
                     raise

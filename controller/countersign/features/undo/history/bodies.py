@@ -2,7 +2,13 @@
 API server stored it.
 """
 
-from countersign.features.undo.history.entry import CREATE, DELETE, ObjectLocation
+from countersign.features.undo.history.entry import (
+    CREATE,
+    DELETE,
+    MAX_BODY_BYTES,
+    ObjectLocation,
+    compress_body,
+)
 from countersign.features.undo.history.fields import (
     compute_digest,
     diff_fields,
@@ -52,3 +58,27 @@ def build_history_entry_body(
         ],
         "managedFields": list(get_list(old_object, "metadata", "managedFields")),
     }
+
+
+def pack_body(body: JsonObject) -> bytes:
+    """Compress a body. Return no bytes if it is too large to store.
+
+    A large body loses its field managers and new values first. `undo` can do without them, and an
+    agent can fill them with anything.
+    """
+    packed = compress_body(body)
+    if len(packed) > MAX_BODY_BYTES:
+        packed = compress_body(_strip_optional_parts(body))
+    return packed if len(packed) <= MAX_BODY_BYTES else b""
+
+
+def _strip_optional_parts(body: JsonObject) -> Json:
+    if "object" in body:
+        metadata = _without(get_mapping(body, "object", "metadata"), "managedFields")
+        return {"object": {**get_mapping(body, "object"), "metadata": metadata}}
+    fields = [_without(field, "new") for field in get_list(body, "fields")]
+    return {**body, "fields": fields, "managedFields": []}
+
+
+def _without(mapping: JsonObject, key: str) -> Json:
+    return {name: value for name, value in mapping.items() if name != key}

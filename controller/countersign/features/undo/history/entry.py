@@ -14,6 +14,7 @@ from sys import intern
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
+from countersign.api.history import ENTRY_KEY
 from countersign.api.names import GROUP, LABEL_HISTORY
 from countersign.kube.document import (
     Json,
@@ -30,15 +31,12 @@ FORMAT: Final = "1"
 """The format version, stored in the label LABEL_HISTORY. Readers skip entries of other versions,
 and ignore fields that they do not know.
 """
-HEADER_KEY: Final = f"{GROUP}/change"
-"""The key of the annotation with an entry's header. On the Secret with a sealed body, it is the key
-of a label with the entry's name.
-"""
+HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
 LABEL_SECOND: Final = f"{GROUP}/second"
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""`undo --replace` sets this label on an object, so that the history records the object before it
-is replaced.
+"""The plugin of b34ebe07 sets this label on an object, so that the history records the object before
+`undo --replace` replaces it.
 """
 BODY_KEY: Final = "body.json.gz"
 REACH: Final = "reach"
@@ -52,6 +50,8 @@ CONTROLLERS: Final = (
     "system:serviceaccount:kube-system:namespace-controller",
 )
 CREATE, UPDATE, DELETE = "CREATE", "UPDATE", "DELETE"
+WHOLE_OBJECT: Final = "object"
+"""The value of `HistoryEntry.destroys` for a deletion."""
 # the API server's size limit for a ConfigMap or Secret
 MAX_BODY_BYTES: Final = 1024 * 1024 - len(BODY_KEY)
 _MAX_UNPACKED_BYTES: Final = 32 * 1024 * 1024
@@ -106,6 +106,9 @@ class HistoryEntry(NamedTuple):
     change. `terminating` means that the object was deleted while its namespace was being deleted.
     `owners` are UIDs. `size` is that of the compressed body. `lost` says why there is no body, or
     is "".
+
+    `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
+    `has_gap` means that a later update of this object by the same agent was evicted.
     """
 
     name: str
@@ -123,6 +126,8 @@ class HistoryEntry(NamedTuple):
     sealed: bool = False
     lost: str = ""
     terminating: bool = False
+    destroys: str = ""
+    has_gap: bool = False
 
     @property
     def author(self) -> str:
@@ -147,6 +152,8 @@ class HistoryEntry(NamedTuple):
             "sealed": self.sealed,
             "lost": self.lost,
             **({"terminating": True} if self.terminating else {}),
+            **({"destroys": self.destroys} if self.destroys else {}),
+            **({"gap": True} if self.has_gap else {}),
         }
 
     def metadata(self) -> Json:
@@ -189,6 +196,8 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             sealed=head["sealed"] is True,
             lost=get_string(head, "lost"),
             terminating=head.get("terminating") is True,
+            destroys=intern(get_string(head, "destroys")),
+            has_gap=head.get("gap") is True,
         )
     except (ValueError, KeyError, TypeError):
         return None

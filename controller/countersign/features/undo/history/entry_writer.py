@@ -7,12 +7,15 @@ from typing import Final, NamedTuple
 
 from prometheus_client import CollectorRegistry, Counter
 
-from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry
+from countersign.features.undo.history.creations import CreationLookup
+from countersign.features.undo.history.drafts import Draft
+from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
 from countersign.features.undo.history.storage import (
     build_entry_config_map,
     build_secret_for_entry_body,
     generate_entry_name,
     is_permanent_write_error,
+    is_too_large_error,
 )
 from countersign.kube.api import Api, ApiError, ConflictError
 from countersign.kube.document import JsonObject
@@ -21,23 +24,36 @@ _log: Final = logging.getLogger(__name__)
 
 _WRITE_TIMEOUT: Final = 4.0
 _MAX_INCOMPLETE_ENTRIES: Final = 1000
+# The limit on writes that continue after the admission response. Beyond that, updates wait for
+# their write, which bounds memory use.
+_MAX_BACKGROUND_WRITES: Final = 16
 
 
 class HistoryWriteFailure(NamedTuple):
     """A failed history write. It omits the API server's message, since a policy that denies a
-    Secret may quote its contents.
+    Secret may quote its contents. `status` is 0 if there is no answer yet.
     """
 
     status: int
-    is_permanent: bool
+    is_permanent: bool = False
+    is_too_large: bool = False
+
+    @property
+    def description(self) -> str:
+        if not self.status:
+            return "the history has not answered in time"
+        return "the history could not be written"
 
     def __str__(self) -> str:
         return f"writing the history failed with HTTP status {self.status}"
 
 
 class HistoryEntryWriter:
-    def __init__(self, api: Api, registry: CollectorRegistry, *, store: str) -> None:
+    def __init__(
+        self, api: Api, registry: CollectorRegistry, creations: CreationLookup, *, store: str
+    ) -> None:
         self._api = api
+        self._creations = creations
         self._root = f"/api/v1/namespaces/{store}"
         self._writing: dict[object, asyncio.Task[HistoryWriteFailure | None]] = {}
         # History ConfigMaps whose accompanying Secret could not be created. They are reused, since
@@ -51,59 +67,62 @@ class HistoryEntryWriter:
         )
         self._changes_counter.labels("false")
 
-    async def write_history_entry(
-        self,
-        entry: HistoryEntry,
-        compressed_body: bytes,
-        environments: str,
-        labels: Mapping[str, str],
+    async def write(
+        self, draft: Draft, *, timeout: float | None = None
     ) -> HistoryWriteFailure | None:
-        """Write a history entry. The write continues if the caller is cancelled.
+        """Write an entry. The write continues after the timeout, and if the caller is cancelled."""
+        task = self._start_write(draft)
+        await asyncio.wait([task], timeout=timeout)
+        return task.result() if task.done() else HistoryWriteFailure(0)
 
-        Two webhook entries may report the same deletion, in which case they share one write.
-        """
-        is_deletion = entry.operation == DELETE and entry.uid
-        key = (entry.uid, entry.based_on, entry.username) if is_deletion else entry.name
+    async def write_in_background(self, draft: Draft) -> None:
+        task = self._start_write(draft)
+        if len(self._writing) > _MAX_BACKGROUND_WRITES:
+            await asyncio.wait([task])
+
+    async def drain(self) -> None:
+        """Wait for the writes that continue after their review was answered."""
+        await asyncio.gather(*self._writing.values())
+
+    def _start_write(self, draft: Draft) -> asyncio.Task[HistoryWriteFailure | None]:
+        """Two webhook entries may report the same deletion, in which case they share one write."""
+        entry = draft.entry
+        key: object = entry.name
+        if entry.operation == DELETE and entry.uid:
+            key = (entry.uid, entry.based_on, entry.username, entry.destroys)
+        if entry.operation == CREATE:
+            self._creations.remember(entry.name)
         if key not in self._writing:
-            task = asyncio.create_task(
-                self._create_entry_config_map_and_secret(
-                    key, entry, compressed_body, environments, labels
-                )
-            )
+            task = asyncio.create_task(self._create_config_map_and_secret(key, draft))
             self._writing[key] = task
             task.add_done_callback(lambda _: self._writing.pop(key))
-        return await asyncio.shield(self._writing[key])
+        return self._writing[key]
 
-    async def _create_entry_config_map_and_secret(
-        self,
-        retry_key: object,
-        entry: HistoryEntry,
-        compressed_body: bytes,
-        environments: str,
-        labels: Mapping[str, str],
+    async def _create_config_map_and_secret(
+        self, retry_key: object, draft: Draft
     ) -> HistoryWriteFailure | None:
+        entry = draft.entry
         stored = self._incomplete_entries.pop(retry_key, None)
         try:
             stored = stored or await self._api.create(
                 f"{self._root}/configmaps",
-                build_entry_config_map(entry, compressed_body, environments, labels),
+                build_entry_config_map(entry, draft.body, draft.environments, draft.labels),
                 timeout=_WRITE_TIMEOUT,
             )
             if entry.sealed:
-                await self._create_entry_secret(stored, compressed_body, labels)
+                await self._create_entry_secret(stored, draft.body, draft.labels)
         except ApiError as error:
-            if "already exists" in str(error) and not stored and entry.operation == UPDATE:
+            is_taken = "already exists" in str(error) and not stored
+            if is_taken and entry.operation == CREATE:
+                return None  # Another replica has recorded the same creation (routing.py).
+            if is_taken and entry.operation == UPDATE:
                 # An earlier attempt to suspend the same GitOps resource already used this history
                 # entry's name, so generate a new name (agent_rules/deployer_suspensions.py).
-                return await self.write_history_entry(
-                    entry._replace(name=generate_entry_name()),
-                    compressed_body,
-                    environments,
-                    labels,
-                )
+                renamed = entry._replace(name=generate_entry_name())
+                return await self.write(draft._replace(entry=renamed))
             if stored and len(self._incomplete_entries) >= _MAX_INCOMPLETE_ENTRIES:
                 del self._incomplete_entries[next(iter(self._incomplete_entries))]
-            if stored:
+            if stored and not entry.destroys:  # An agent may retry after that entry has expired.
                 self._incomplete_entries[retry_key] = stored
             _log.error(
                 "not kept: %s of %a by %a: HTTP status %d",
@@ -113,7 +132,9 @@ class HistoryEntryWriter:
                 error.status,
             )
             self._changes_counter.labels("false").inc()
-            return HistoryWriteFailure(error.status, is_permanent_write_error(error))
+            return HistoryWriteFailure(
+                error.status, is_permanent_write_error(error), is_too_large_error(error)
+            )
         self._changes_counter.labels("false" if entry.lost else "true").inc()
         return None
 

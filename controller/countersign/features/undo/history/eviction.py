@@ -1,17 +1,20 @@
 """Selects the history entries to evict when the store reaches its size limit.
 
 The store has three pools, each with its own limit. In a full pool, entries are evicted from the
-agent or the approved deletion that uses the most space.
+agent or the approved deletion that uses the most space. First copies take up space in their pool,
+but are never evicted (shares.py).
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Final
 
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
 _POOL_SHARES: Final[Mapping[str, float]] = {SIGNED: 0.25, DELETIONS: 0.25, UPDATES: 0.5}
+AGENT_SHARE: Final = 1 / 16
+"""The part of the store that one agent's first copies may fill."""
 # the size in bytes of a history ConfigMap or Secret without its payload
 _OBJECT_OVERHEAD: Final = 1500
 MAX_ENTRIES: Final = 20_000
@@ -36,10 +39,10 @@ def choose_eviction_pool(entry: HistoryEntry, deletion_record_name: str) -> str:
 
 
 def select_history_entries_to_evict(
-    entries: Iterable[tuple[HistoryEntry, str]], max_bytes: int
+    entries: Iterable[tuple[HistoryEntry, str]], max_bytes: int, first_copies: Container[str] = ()
 ) -> Iterator[tuple[HistoryEntry, str]]:
     """Yield the entries to evict, each with its pool. `entries` pairs each entry with the record of
-    its approved deletion, or "".
+    its approved deletion, or "". `first_copies` are names of entries.
 
     Large entries are evicted before small ones, then the oldest first. So Helm's old releases do
     not push out a deleted key.
@@ -51,18 +54,49 @@ def select_history_entries_to_evict(
         pools[choose_eviction_pool(entry, record)][record or entry.author].append(entry)
     for pool, shares in pools.items():
         taken = {
-            whose: sum(compute_entry_storage_cost(each, max_bytes) for each in share)
+            whose: _count_used_bytes(share, max_bytes, first_copies)
             for whose, share in shares.items()
         }
         over = sum(taken.values()) - max_bytes * _POOL_SHARES[pool]
-        for share in shares.values() if over > 0 else ():
-            share.sort(
-                key=lambda each: (each.size < _LARGE_ENTRY_BYTES, bool(each.lost), each.at),
-                reverse=True,
-            )
-        while over > 0:
-            whose = max(taken, key=taken.__getitem__)
-            entry = shares[whose].pop()
+        if over <= 0:
+            continue
+        queues = {
+            whose: queue
+            for whose, share in shares.items()
+            if (queue := _order_for_eviction(share, first_copies))
+        }
+        while over > 0 and queues:
+            whose = max(queues, key=taken.__getitem__)
+            entry = queues[whose].pop()
+            if not queues[whose]:
+                del queues[whose]
             taken[whose] -= compute_entry_storage_cost(entry, max_bytes)
             over -= compute_entry_storage_cost(entry, max_bytes)
             yield entry, pool
+
+
+def _count_used_bytes(
+    entries: Iterable[HistoryEntry], max_bytes: int, first_copies: Container[str]
+) -> int:
+    """An agent's first copies count only up to its share. It can exceed that for some seconds, and
+    must not push out the entries of others by that.
+    """
+    first = 0
+    others = 0
+    for entry in entries:
+        if entry.name in first_copies:
+            first += compute_entry_storage_cost(entry, max_bytes)
+        else:
+            others += compute_entry_storage_cost(entry, max_bytes)
+    return others + min(first, int(max_bytes * AGENT_SHARE))
+
+
+def _order_for_eviction(
+    entries: Iterable[HistoryEntry], first_copies: Container[str]
+) -> list[HistoryEntry]:
+    """The entry to evict next comes last."""
+    return sorted(
+        (each for each in entries if each.name not in first_copies),
+        key=lambda each: (each.size < _LARGE_ENTRY_BYTES, bool(each.lost), each.at),
+        reverse=True,
+    )

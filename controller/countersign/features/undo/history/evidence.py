@@ -12,10 +12,12 @@ from typing import NamedTuple
 
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.fields import (
+    VALUE_MAPS,
     compute_digest,
     has_value_from_after_change,
     revert_field,
     select_client_written_fields,
+    with_new_value_from,
 )
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
 
@@ -123,7 +125,9 @@ def _select_persisted_updates(
         attempts = list(group)
         possible = [each for each in attempts if not _exceeds_object_generation(each, generation)]
         scores = [_score_update_against_next_version(each, state, following) for each in possible]
-        if any(scores):
+        if before_gap := [each for each in attempts if each.entry.has_gap]:
+            yield from (_bridge_gap(each, state) for each in before_gap)
+        elif any(scores):
             yield possible[scores.index(max(scores))]
         else:
             for each in possible:
@@ -138,6 +142,17 @@ def _select_persisted_updates(
         later += attempts
         following = get_string(attempts[0].body, "before")
         generation = next(iter(get_list(attempts[0].body, "generation")), None)
+
+
+def _bridge_gap(first_copy: RecordedChange, next_version: JsonObject) -> RecordedChange:
+    """Count the values of the next known version as this update's, since the agent's updates in
+    between were evicted. Otherwise it could make them pass for somebody else's.
+    """
+    fields = [
+        with_new_value_from(next_version, field) if field["path"][0] in VALUE_MAPS else field
+        for field in get_list(first_copy.body, "fields")
+    ]
+    return first_copy._replace(body={**first_copy.body, "fields": fields})
 
 
 def _exceeds_object_generation(attempted_update: RecordedChange, generation: int | None) -> bool:

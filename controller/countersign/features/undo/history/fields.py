@@ -21,9 +21,11 @@ from countersign.kube.document import (
 )
 
 LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
+VALUE_MAPS: Final = ("data", "binaryData")
+"""The maps that hold the values of a Secret or ConfigMap."""
 _ABSENT: Final = object()
 # The API server omits these maps while they are empty.
-_OMIT_EMPTY_MAPS: Final = ("labels", "annotations", "data", "binaryData")
+_OMIT_EMPTY_MAPS: Final = ("labels", "annotations", *VALUE_MAPS)
 # Argo CD removes these maps from an Application once they are empty.
 _DROPPED_WHEN_EMPTY: Final = (
     ["spec", "syncPolicy"],
@@ -192,6 +194,13 @@ def has_value_from_after_change(document: JsonObject, field_change: JsonObject) 
     return compute_digest(_get_at_path(document, field_change["path"])) == get_string(
         field_change, "became"
     )
+
+
+def with_new_value_from(document: JsonObject, field: JsonObject) -> Json:
+    """The field, as if the update had given it the value that it has in the document."""
+    kept = {key: value for key, value in field.items() if key not in ("became", "new")}
+    digest = compute_digest(_get_at_path(document, field["path"]))
+    return {**kept, "became": digest} if digest else kept
 
 
 def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> bool:

@@ -11,14 +11,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from countersign.api.history import build_history_name_for_creation, get_history_namespace
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
-from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES
-from countersign.api.types import Mode, Target
+from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.types import Losses, Mode, Target
 from countersign.decision import denial
 from countersign.decision.advice import build_helm_warnings
 from countersign.decision.classify import PODS, Deletion, is_only_scale_to_zero, parse_deletion
-from countersign.decision.decide import DenyVerdict
+from countersign.decision.decide import DecisionFacts, DenyVerdict
 from countersign.decision.follow_up import (
     FollowUpBlock,
     find_namespaces_blocked_after_denial,
@@ -27,9 +26,9 @@ from countersign.decision.follow_up import (
     will_controller_not_recreate_object,
 )
 from countersign.decision.identify import Agent
-from countersign.decision.own_work import get_creator
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer
+from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
@@ -54,15 +53,12 @@ class FollowUpDenier:
         api: Api,
         dependencies: WebhookDependencies,
         evaluator: ChangeEvaluator,
-        *,
-        namespace: str,
+        creations: CreationLookup,
     ) -> None:
         self._api = api
         self._dependencies = dependencies
         self._evaluator = evaluator
-        self._history_entries_path = (
-            f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
-        )
+        self._creations = creations
 
     async def find_denial_of_workaround_attempt(self, request: Request) -> AdmissionAnswer | None:
         """Return the follow-up denial, or None if the request may proceed. Raises CannotDecideError until
@@ -159,46 +155,41 @@ class FollowUpDenier:
             closed = await self._find_block_on_node_cordon(node, blocks_by_namespace)
         if closed is None or await self._is_decided_by_validating_webhook(request, change):
             return None
-        return None if await self._was_created_by_requester(request, change) else closed
+        return None if await self._was_created_by_requester(request) else closed
 
     async def _is_decided_by_validating_webhook(self, request: Request, change: Deletion) -> bool:
         """Whether /validate also evaluates this request, because of its kind or because the object
-        owns data.
+        owns data or workloads.
 
         In that case, reviewers can approve it.
         """
         if request.operation is not Operation.DELETE and not is_only_scale_to_zero(request):
             return False
-        state, now = self._dependencies.state, self._dependencies.clock.now()
-        facts = self._evaluator.evaluate_change(request, change, state.snapshot(), now, {}).facts
-        if any(each.mode is Mode.ENFORCE for each in facts.applicable.environments):
-            return True
-        return (
-            not facts.scale_to_zero
-            and (
-                await self._dependencies.live.count_losses(change.target, timeout=_READ_TIMEOUT)
-            ).is_confirmed_owner
-        )
+        facts = self._evaluate(request, change, {})
+        if _is_enforced(facts) or facts.scale_to_zero:
+            return _is_enforced(facts)
+        losses = await self._dependencies.live.count_losses(change.target, timeout=_READ_TIMEOUT)
+        if losses.is_confirmed_owner or not losses.workloads:
+            return losses.is_confirmed_owner
+        return _is_enforced(self._evaluate(request, change, {change.target: losses}))
 
-    async def _was_created_by_requester(self, request: Request, change: Deletion) -> bool:
-        """Whether the requester created the object. Most kinds have no created-by annotation, but
-        the history records what agents create.
-        """
-        if (
-            change.kind in CREATOR_TRACKED_KINDS
-            and get_creator(change.labels, change.annotations) == request.user.username
-        ):
+    def _evaluate(
+        self, request: Request, change: Deletion, losses: Mapping[Target, Losses]
+    ) -> DecisionFacts:
+        snapshot = self._dependencies.state.snapshot()
+        now = self._dependencies.clock.now()
+        return self._evaluator.evaluate_change(request, change, snapshot, now, losses).facts
+
+    async def _was_created_by_requester(self, request: Request) -> bool:
+        """Whether the requester created the object or, for a pod and its like, its controller."""
+        if await self._creations.is_requester_creator(request):
             return True
-        uids = [change.target.uid]
-        if request.kind == PODS or will_controller_not_recreate_object(request):
-            uids.append(get_string(get_controller_reference(request.old_object), "uid"))
-        for uid in filter(None, uids):
-            with suppress(NotFoundError):
-                await self._api.get(
-                    f"{self._history_entries_path}/{build_history_name_for_creation(uid, request.user.username)}"
-                )
-                return True
-        return False
+        if request.kind != PODS and not will_controller_not_recreate_object(request):
+            return False
+        controller = get_string(get_controller_reference(request.old_object), "uid")
+        return bool(controller) and await self._creations.has_created(
+            request.user.username, controller
+        )
 
     async def _find_block_on_node_cordon(
         self, node: str, blocks_by_namespace: Mapping[str, FollowUpBlock]
@@ -251,3 +242,7 @@ class FollowUpDenier:
                             },
                         )
                         return
+
+
+def _is_enforced(facts: DecisionFacts) -> bool:
+    return any(each.mode is Mode.ENFORCE for each in facts.applicable.environments)

@@ -4,7 +4,7 @@ It reads only their metadata.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
@@ -21,10 +21,19 @@ from countersign.features.undo.history.entry import (
     DELETE,
     LABEL_NAMESPACE,
     REACH,
+    UPDATE,
     HistoryEntry,
     parse_history_entry,
 )
 from countersign.features.undo.history.eviction import SIGNED, select_history_entries_to_evict
+from countersign.features.undo.history.shares import (
+    SHARES,
+    build_shares_config_map,
+    list_full_shares,
+    measure_shares,
+    parse_full_shares,
+    select_first_copies,
+)
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import METADATA_ONLY, Api, Clock, NotFoundError
 from countersign.kube.document import (
@@ -50,7 +59,8 @@ _MAX_AGENTS_IN_REACH: Final = 1000
 
 
 class HistoryPruneReconciler:
-    """Prunes the history. `size` is the store's size limit in bytes.
+    """Prunes the history. `size` is the store's size limit in bytes. `gauge` receives how full each
+    agent's share is.
 
     Call `handle_config_map_event` for each watch event on the ConfigMaps at `path`.
     """
@@ -61,6 +71,7 @@ class HistoryPruneReconciler:
         clock: Clock,
         watches: Watches,
         objects: RetentionStore,
+        gauge: Callable[[Mapping[str, float]], object],
         *,
         namespace: str,
         size: int,
@@ -69,6 +80,7 @@ class HistoryPruneReconciler:
         self._clock = clock
         self._watches = watches
         self._objects = objects
+        self._gauge = gauge
         self._size = size
         self._root = f"/api/v1/namespaces/{get_history_namespace(namespace)}"
         self.path = f"{self._root}/configmaps"
@@ -76,8 +88,11 @@ class HistoryPruneReconciler:
         # when each deletion was recorded, by the object's UID
         self._deleted: dict[str, datetime] = {}
         self._due: datetime | None = None
+        self._full_shares: frozenset[str] = frozenset()
 
     def handle_config_map_event(self, event: str, document: JsonObject) -> None:
+        if get_name(document) == SHARES:
+            self._full_shares = parse_full_shares({} if event == "DELETED" else document)
         entry = None if event == "DELETED" else parse_history_entry(document)
         if entry is None:
             self._drop_cached_entry(get_name(document))
@@ -127,22 +142,67 @@ class HistoryPruneReconciler:
             return None
         entries = self._pair_entries_with_deletion_records()
         over = [entry for entry, record in entries if not record and entry.until <= now]
+        first_copies = select_first_copies(
+            entry for entry, record in entries if not record and entry.until > now
+        )
         pushed = list(
             select_history_entries_to_evict(
                 ((entry, record) for entry, record in entries if record or entry.until > now),
                 self._size,
+                {entry.name for entry in first_copies},
             )
         )
+        shares = measure_shares(first_copies, self._size)
+        self._gauge(shares)
         if pushed:
+            await self._mark_gaps(first_copies, pushed)
             await self._record_newest_evicted_entry_times(pushed)
         await run_in_batches(
             [*pushed, *((entry, "") for entry in over)][:_MAX_DELETIONS_PER_PASS],
             self._evict_history_entry,
         )
+        await self._publish_full_shares(list_full_shares(shares))
         if len(pushed) + len(over) > _MAX_DELETIONS_PER_PASS:
             return now
         self._due = now + _PRUNE_INTERVAL * (1 + len(entries) // _ENTRIES_PER_INTERVAL)
         return None
+
+    async def _publish_full_shares(self, full: frozenset[str]) -> None:
+        if full == self._full_shares:
+            return
+        config_map = build_shares_config_map(full)
+        try:
+            await self._api.patch(f"{self.path}/{SHARES}", config_map)
+        except NotFoundError:
+            await self._api.create(self.path, config_map)
+        self._full_shares = full
+
+    async def _mark_gaps(
+        self, first_copies: Sequence[HistoryEntry], evictions: Sequence[tuple[HistoryEntry, str]]
+    ) -> None:
+        """Note on first copies that a later update is missing. Otherwise `undo` would take that
+        update for somebody else's, and leave its values.
+        """
+        newest: dict[tuple[str, str], datetime] = {}
+        for entry, _ in evictions:
+            if entry.operation == UPDATE:
+                key = (entry.author, entry.uid)
+                newest[key] = max(entry.at, newest.get(key, entry.at))
+        marked = [
+            entry._replace(has_gap=True)
+            for entry in first_copies
+            if entry.operation == UPDATE
+            and not entry.has_gap
+            and newest.get((entry.author, entry.uid), entry.at) > entry.at
+        ]
+        await run_in_batches(marked, self._rewrite_header)
+
+    async def _rewrite_header(self, entry: HistoryEntry) -> None:
+        with suppress(NotFoundError):
+            patch = {"metadata": entry.metadata()}
+            self.handle_config_map_event(
+                "MODIFIED", await self._api.patch(f"{self.path}/{entry.name}", patch)
+            )
 
     def _pair_entries_with_deletion_records(self) -> list[tuple[HistoryEntry, str]]:
         by_uid: defaultdict[str, list[tuple[str, ApprovedDeletionScope]]] = defaultdict(list)

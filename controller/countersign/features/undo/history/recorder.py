@@ -1,21 +1,15 @@
-"""The handler for /history, which records deleted and changed objects for `undo` (docs/undo.md).
+"""Records in the history the writes that the webhook allows (docs/history.md).
 
-It makes no admission decisions of its own.
+/history calls it for most writes, and /validate and /rules for those that they decide (routing.py).
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
-from datetime import timedelta
-from http import HTTPStatus
 from typing import Final, TypeGuard
 
-from prometheus_client import CollectorRegistry
-
-from countersign.agent_rules import deployer_suspensions
-from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
-from countersign.api.history import build_history_name_for_creation, get_history_namespace
+from countersign.agent_rules.accounts import identify_agent_from_user
+from countersign.api.history import get_history_namespace
 from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
@@ -25,172 +19,97 @@ from countersign.api.status import (
     read_conditions,
     read_retention_from_status,
 )
-from countersign.api.types import ChangeRequest, ProtectedEnvironment
+from countersign.api.types import ChangeRequest, Mode, ProtectFrom
 from countersign.cache.views import CachedState
-from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent
+from countersign.config.settings import Settings
+from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent, Human
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import has_cascading_deletions
-from countersign.features.undo.history.bodies import build_history_entry_body
-from countersign.features.undo.history.entry import (
-    LABEL_ASIDE,
-    MAX_BODY_BYTES,
-    HistoryEntry,
-    ObjectLocation,
-    compress_body,
+from countersign.features.undo.history.bodies import pack_body
+from countersign.features.undo.history.copy_rule import CopyRule
+from countersign.features.undo.history.destruction import (
+    find_environments,
+    gains_owner,
+    locate_object,
 )
-from countersign.features.undo.history.entry_writer import HistoryEntryWriter, HistoryWriteFailure
-from countersign.features.undo.history.kinds import (
-    is_ephemeral_object,
-    must_store_history_in_secret,
-)
-from countersign.features.undo.history.storage import (
-    HELM_LABELS,
-    generate_entry_name,
-    probe_history_store,
-)
-from countersign.features.undo.history.webhook_configuration import build_history_webhook_url_path
-from countersign.http.admission_review import (
-    InvalidReviewError,
-    decode_admission_review,
-    encode_admission_response,
-)
-from countersign.http.review_route import HttpReply
+from countersign.features.undo.history.drafts import TOO_LARGE, Draft, draft_entry
+from countersign.features.undo.history.entry import LABEL_ASIDE
+from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.kinds import is_ephemeral_object
+from countersign.features.undo.history.routing import may_be_left_to_decision
+from countersign.features.undo.history.storage import probe_history_store
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import (
-    JsonObject,
-    get_list,
-    get_mapping,
-    get_string,
-    get_string_map,
-    get_uid,
-)
+from countersign.kube.document import JsonObject, get_mapping, get_string, get_string_map
 from countersign.kube.errors import CannotDecideError
+from countersign.webhook.allows import BY_APPROVAL
 from countersign.webhook.dependencies import StoreUnwritableError
 
 _API_TIMEOUT: Final = 4.0
 _POLL_INTERVAL: Final = 0.2
-_WRITES: Final = (Operation.CREATE, Operation.UPDATE, Operation.DELETE)
 _READY_OUTCOMES: Final = (Outcome.APPROVED, Outcome.EXECUTED)
-# The limit on history writes that continue after the admission response. Beyond that, updates
-# wait for their write, which bounds memory use.
-_MAX_BACKGROUND_WRITES: Final = 16
-# How long history entries are stored if no ProtectedEnvironment sets a period. An approved deletion
-# may extend this time.
-_FALLBACK_RETENTION: Final = timedelta(days=1)
 
 
 class HistoryRecorder:
-    """Records changes in the history. `contents` says whether the contents of Secrets are recorded.
-
-    `follow_up_denial` returns the follow-up denial for an agent that was denied before.
-
-    `will_be_denied_or_use_approval` says whether the deciding webhook will deny a request, or record it
-    itself when it allows it (decision_overlap.py).
-    """
+    """Implements `DeletionRecorder`."""
 
     def __init__(
         self,
         api: Api,
         state: CachedState,
         clock: Clock,
-        registry: CollectorRegistry,
-        *,
-        namespace: str,
-        is_decided: Callable[[Request], Awaitable[bool]],
-        follow_up_denial: Callable[[Request], Awaitable[AdmissionAnswer | None]],
-        records_secret_contents: bool = True,
+        settings: Settings,
+        writer: HistoryEntryWriter,
+        rule: CopyRule,
     ) -> None:
         self._api = api
         self._state = state
         self._clock = clock
-        self._own_namespaces = (namespace, get_history_namespace(namespace))
-        self._store = get_history_namespace(namespace)
-        self._is_decided = is_decided
-        self._follow_up_denial = follow_up_denial
-        self._records_secret_contents = records_secret_contents
-        self._background_writes: set[asyncio.Task[HistoryWriteFailure | None]] = set()
-        self._writer = HistoryEntryWriter(api, registry, store=self._store)
+        self._store = get_history_namespace(settings.namespace)
+        self._own_namespaces = (settings.namespace, self._store)
+        self._with_secrets = settings.history_secrets
+        self._writer = writer
+        self._rule = rule
 
-    async def handle_admission_review(self, body: bytes) -> HttpReply:
-        """Record the change and answer the review.
-
-        If this raises InvalidReviewError, the API server allows ordinary work anyway, and controllers
-        retry.
+    async def record_or_deny(self, request: Request, allow: AdmissionAnswer) -> AdmissionAnswer:
+        """Record a write. Return `allow`, with a warning if the write cannot be undone, or a denial
+        if it needs a copy and gets none. Raises CannotDecideError.
         """
-        request = decode_admission_review(body)
-        try:
-            # A write to a Secret that the history does not record has its own approval rule.
-            # Reviewers can approve it, so do not deny it as a workaround for a pending change
-            # request.
-            has_own_rule = (
-                not self._records_secret_contents
-                and UNRECORDED_SECRET_RULE.matches_request(request)
-            )
-            if not has_own_rule and (denial := await self._follow_up_denial(request)):
-                return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, denial))
-            # an Eviction does not contain the pod, so there is nothing to record
-            is_eviction = request.subresource == "eviction"
-            lost = (
-                ""
-                if request.dry_run or is_eviction
-                else await self._record_unless_other_webhook_will(request)
-            )
-        except CannotDecideError as error:
-            raise InvalidReviewError(
-                f"Countersign cannot record this change for undo now: {error} Retry; if it persists, tell your platform team.",
-                HTTPStatus.SERVICE_UNAVAILABLE,
-            ) from error
-        warnings = (f"countersign: this change cannot be undone: {lost}",) if lost else ()
-        return HttpReply(
-            HTTPStatus.OK,
-            encode_admission_response(
-                request.uid,
-                AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED, warnings=warnings),
-            ),
-        )
-
-    def get_webhook_path(self) -> str:
-        """Return the URL path to which the API server posts history reviews, or "" while it is
-        unknown.
-        """
-        try:
-            return build_history_webhook_url_path(self._state.snapshot(), self._own_namespaces[0])
-        except CannotDecideError:
-            return ""
-
-    async def _record_unless_other_webhook_will(self, request: Request) -> str:
-        """Record the change unless the deciding webhook handles it. Return why it was not recorded
-        if the requester should be warned, or "".
-        """
-        if _gains_owner_reference(request) or request.operation is Operation.DELETE:
-            return (
-                ""
-                if await self._is_decided(request)
-                else await self._record_change_and_possible_gc_deletion(request)
-            )
-        return await self._record_change(request, should_skip=self._is_decided)
-
-    async def _record_change_and_possible_gc_deletion(self, request: Request) -> str:
-        if _gains_owner_reference(request):
-            # An object with a new ownerReference may be garbage-collected without the history
-            # webhook being called. So record its deletion now; that history entry only counts once
-            # the object is gone.
-            await self._record_change(replace(request, operation=Operation.DELETE, object=None))
-        return await self._record_change(request)
-
-    async def record_allowed_write(self, request: Request) -> None:
-        """Record a write that /validate or /rules has allowed. A failure to record does not block
-        the write.
-        """
+        snapshot = self._state.snapshot()
+        is_approved = allow.reason in BY_APPROVAL or allow.reason is Reason.OWN_WORK
         if (
-            not request.dry_run
-            and request.operation in _WRITES
-            and request.subresource in ("", "scale")
+            not is_approved
+            and self._is_recordable(request)
+            and await self._rule.applies_to(request, snapshot)
+            and (draft := self._draft_entry(request, snapshot))
         ):
-            with suppress(CannotDecideError):
-                await self._record_change_and_possible_gc_deletion(request)
+            result = await self._rule.copy_or_deny(
+                request, snapshot, await self._mark_if_terminating(request, snapshot, draft)
+            )
+        else:
+            result = await self._record_without_denying(request)
+        if isinstance(result, AdmissionAnswer):
+            return result
+        if not result:
+            return allow
+        warning = f"countersign: this change cannot be undone: {result}"
+        return replace(allow, warnings=(*allow.warnings, warning))
+
+    async def record_decided_write(
+        self, request: Request, allow: AdmissionAnswer
+    ) -> AdmissionAnswer:
+        """Record a write that /validate or /rules allows, unless /history certainly does. Raises
+        CannotDecideError.
+        """
+        if not may_be_left_to_decision(request):
+            return allow
+        is_approved = allow.reason in BY_APPROVAL
+        if is_approved and request.operation is Operation.DELETE:
+            return allow  # `record_approved_deletion` has recorded it.
+        if not is_approved and not _is_requester_recorded(request, self._state.snapshot()):
+            return allow
+        return await self.record_or_deny(request, allow)
 
     async def wait_until_deletion_can_be_recorded(
         self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
@@ -262,13 +181,34 @@ class HistoryRecorder:
         except ApiError:
             return {}
 
-    async def _is_in_terminating_namespace(self, request: Request, cluster_state: Snapshot) -> bool:
-        """Whether this is a deletion in a namespace that is being deleted."""
-        namespace = cluster_state.namespaces.get(request.namespace)
+    def _is_recordable(self, request: Request) -> bool:
+        place = locate_object(request)
+        subject = request.old_object or request.object or {}
+        return not (
+            place.effective_namespace in self._own_namespaces
+            or is_ephemeral_object(place, subject)
+            or get_string(subject, "metadata", "deletionTimestamp")
+        )
+
+    def _draft_entry(self, request: Request, snapshot: Snapshot) -> Draft | None:
+        return draft_entry(request, snapshot, self._clock.now(), with_secrets=self._with_secrets)
+
+    async def _mark_if_terminating(
+        self, request: Request, snapshot: Snapshot, draft: Draft
+    ) -> Draft:
+        if not await self._is_in_terminating_namespace(request, snapshot):
+            return draft
+        return draft._replace(entry=draft.entry._replace(terminating=True))
+
+    async def _is_in_terminating_namespace(self, request: Request, snapshot: Snapshot) -> bool:
+        """Whether somebody other than Kubernetes deletes in a namespace that is being deleted."""
+        namespace = snapshot.namespaces.get(request.namespace)
         if request.operation is not Operation.DELETE or not namespace or request.kind == NAMESPACES:
             return False
+        if request.user.username in BUILTIN_CONTROLLERS:
+            return False
         if namespace.meta.deleting or isinstance(
-            cluster_state.directory.identify_user(request.user), Agent
+            snapshot.directory.identify_user(request.user), Agent
         ):
             return namespace.meta.deleting
         # Read the namespace live, since a controller such as Flux may react faster than the watch
@@ -281,121 +221,71 @@ class HistoryRecorder:
             return False
         return bool(get_string(live, "metadata", "deletionTimestamp"))
 
+    async def _record_without_denying(self, request: Request) -> str:
+        if request.dry_run:
+            return ""
+        if gains_owner(request):
+            # The garbage collector may now delete the object without the history webhook being
+            # called. So record that deletion; its entry only counts once the object is gone.
+            await self._record_change(replace(request, operation=Operation.DELETE, object=None))
+        return await self._record_change(request)
+
     async def _record_change(
-        self,
-        request: Request,
-        *,
-        is_approved: bool = False,
-        reviewers_expect_restore: bool = False,
-        should_skip: Callable[[Request], Awaitable[bool]] | None = None,
+        self, request: Request, *, is_approved: bool = False, reviewers_expect_restore: bool = False
     ) -> str:
         """Write the history entry. Return why the change was not recorded if the requester should
         be warned, or "". Raises CannotDecideError.
-
-        `should_skip` is called just before the write, so that an update does not have to wait for it.
         """
-        snapshot, subject = self._state.snapshot(), request.old_object or request.object or {}
-        within = (
-            "" if (request.group, request.resource) == ("", "namespaces") else request.namespace
-        )
-        place = ObjectLocation(
-            request.group, request.version, request.resource, within, request.target_name
-        )
-        if (
-            place.effective_namespace in self._own_namespaces
-            or is_ephemeral_object(place, subject)
-            or get_string(subject, "metadata", "deletionTimestamp")
-        ):
+        snapshot = self._state.snapshot()
+        if not self._is_recordable(request):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
-        is_aside = LABEL_ASIDE in get_string_map(request.object or subject, "metadata", "labels")
-        environments = _find_environments_protecting_object(place, snapshot)
-        span = max((each.keep_deleted for each in environments), default=timedelta())
-        is_terminating = not is_controller and await self._is_in_terminating_namespace(
-            request, snapshot
-        )
-        if not (span or is_approved or is_controller or is_aside):
+        is_aside = _is_put_aside(request, snapshot)
+        environments = find_environments(locate_object(request), snapshot)
+        is_wanted = any(each.keep_deleted for each in environments)
+        if not (is_wanted or is_approved or is_controller or is_aside):
             return ""
-        body = build_history_entry_body(
-            request.operation.value,
-            place,
-            request.old_object or {},
-            request.object or {},
-            subresource=request.subresource,
-        )
-        if body is None:
+        # The plugin that sets this label replaces the object next, and stops at an error.
+        is_aside_update = is_aside and request.operation is Operation.UPDATE
+        if is_aside_update and not pack_body({"object": request.object}):
+            raise CannotDecideError(TOO_LARGE)
+        draft = self._draft_entry(request, snapshot)
+        if draft is None:
             return ""
-        packed, lost = compress_body(body), ""
-        if place.qualified_resource == "secrets" and not self._records_secret_contents:
-            packed, lost = b"", "the contents of Secrets are not kept"
-        elif len(packed) > MAX_BODY_BYTES:
-            packed, lost = b"", "it is too large to keep"
-        who, now, namespace = (
-            snapshot.directory.identify_user(request.user),
-            self._clock.now(),
-            snapshot.namespaces.get(within),
-        )
-        created = (
-            get_uid(subject)
-            if request.operation is Operation.CREATE and isinstance(who, Agent)
-            else ""
-        )
-        entry = HistoryEntry(
-            name=build_history_name_for_creation(created, who.username)
-            if created
-            else deployer_suspensions.build_sync_suspension_history_name(request)
-            or generate_entry_name(),
-            at=now,
-            until=now + (span or _FALLBACK_RETENTION),
-            operation=request.operation.value,
-            place=place,
-            uid=get_uid(subject),
-            agents=who.identities if isinstance(who, Agent) else (),
-            username=request.user.username,
-            based_on=get_string(request.old_object, "metadata", "resourceVersion"),
-            namespace_uid=namespace.meta.uid if namespace else "",
-            owners=_list_owner_uids(subject),
-            size=len(packed),
-            sealed=bool(packed) and must_store_history_in_secret(place),
-            lost=lost,
-            terminating=is_terminating,
-        )
-        is_helms = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
+        draft = await self._mark_if_terminating(request, snapshot, draft)
 
-        async def write_history_entry_unless_skipped() -> HistoryWriteFailure | None:
-            if should_skip and await should_skip(request):
-                return None
-            names = ",".join(each.meta.name for each in environments)
-            return await self._writer.write_history_entry(
-                entry, packed, names, HELM_LABELS if is_helms else {}
-            )
-
-        # Use a task, so that the history entry is written even if the API server stops waiting for
-        # the webhook.
-        writing = asyncio.create_task(write_history_entry_unless_skipped())
-        self._background_writes.add(writing)
-        writing.add_done_callback(self._background_writes.discard)
-        waits = (
-            request.operation is Operation.DELETE
-            or is_aside
-            or len(self._background_writes) > _MAX_BACKGROUND_WRITES
-        )
-        if waits and (failure := await asyncio.shield(writing)):
+        if request.operation is not Operation.DELETE and not is_aside:
+            await self._writer.write_in_background(draft)
+            return "" if request.operation is Operation.CREATE else draft.entry.lost
+        failure = await self._writer.write(draft)
+        lost = failure.description if failure else draft.entry.lost
+        if failure:
             # Fail the deletion, so that the controller retries it until the history can be written.
             # After an hour, the operator unblocks the deletion by changing the webhook's
             # failurePolicy.
-            if reviewers_expect_restore or (
-                (is_controller or is_terminating) and not failure.is_permanent
-            ):
+            is_cascade = is_controller or draft.entry.terminating
+            if reviewers_expect_restore or (is_cascade and not failure.is_permanent):
                 raise StoreUnwritableError(str(failure))
-            lost = "the history could not be written"
-        if lost and is_aside:
+        if lost and is_aside_update:
             raise CannotDecideError(lost)
-        return "" if request.operation is Operation.CREATE else lost
+        return lost
 
-    async def drain_background_writes(self) -> None:
-        """Wait for the history writes that continue after their review was answered."""
-        await asyncio.gather(*self._background_writes)
+
+def _is_requester_recorded(request: Request, snapshot: Snapshot) -> bool:
+    """Whether the history records this requester's ordinary work here."""
+    if not isinstance(snapshot.directory.identify_user(request.user), Human):
+        return identify_agent_from_user(request.user, snapshot) is not None
+    return any(
+        each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
+        for each in find_environments(locate_object(request), snapshot)
+    )
+
+
+def _is_put_aside(request: Request, snapshot: Snapshot) -> bool:
+    labels = get_string_map(request.object or request.old_object, "metadata", "labels")
+    return LABEL_ASIDE in labels and isinstance(
+        snapshot.directory.identify_user(request.user), Human
+    )
 
 
 def _will_cascade_be_recorded(request: Request, change_request_status: JsonObject) -> bool:
@@ -417,12 +307,6 @@ def _were_reviewers_told_undo_is_possible(change_request_status: JsonObject) -> 
     )
 
 
-def _gains_owner_reference(request: Request) -> bool:
-    return request.operation is Operation.UPDATE and bool(
-        {*_list_owner_uids(request.object)} - {*_list_owner_uids(request.old_object)}
-    )
-
-
 def _is_approved_non_dry_run_deletion(
     approved_request: ChangeRequest | None, request: Request
 ) -> TypeGuard[ChangeRequest]:
@@ -431,19 +315,3 @@ def _is_approved_non_dry_run_deletion(
         and not request.dry_run
         and (request.operation is Operation.DELETE or approved_request.is_triggered_deletion)
     )
-
-
-def _list_owner_uids(document: JsonObject | None) -> tuple[str, ...]:
-    return tuple(
-        get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")
-    )
-
-
-def _find_environments_protecting_object(
-    object_location: ObjectLocation, cluster_state: Snapshot
-) -> tuple[ProtectedEnvironment, ...]:
-    if namespace := cluster_state.namespaces.get(object_location.effective_namespace):
-        return cluster_state.covering.find_for_namespace(
-            object_location.effective_namespace, namespace.labels
-        )
-    return (cluster_state.default_environment,) if cluster_state.default_environment else ()

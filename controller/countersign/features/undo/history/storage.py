@@ -28,11 +28,7 @@ drops the Secrets' ownerReferences.
 HELM_LABELS: Final = {"owner": "helm"}
 """Controllers that cache all Secrets use this label to skip Helm's large release records."""
 _TIMEOUT_SECONDS: Final = 1.0
-_STORAGE_FULL_MESSAGES: Final = (
-    "database space exceeded",
-    "request is too large",
-    "larger than max",
-)
+_TOO_LARGE_MESSAGES: Final = ("request is too large", "larger than max")
 
 
 def generate_entry_name() -> str:
@@ -84,13 +80,17 @@ def _encode_body_data(compressed_body: bytes) -> Json:
     return {BODY_KEY: base64.b64encode(compressed_body).decode("ascii")} if compressed_body else {}
 
 
+def is_too_large_error(error: ApiError) -> bool:
+    return error.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE or any(
+        each in str(error) for each in _TOO_LARGE_MESSAGES
+    )
+
+
 def is_permanent_write_error(error: ApiError) -> bool:
     """Whether etcd is full or the object is too large. Waiting helps with neither, and a deletion
     may be what frees etcd.
     """
-    return error.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE or any(
-        each in str(error) for each in _STORAGE_FULL_MESSAGES
-    )
+    return is_too_large_error(error) or "database space exceeded" in str(error)
 
 
 async def probe_history_store(

@@ -69,6 +69,8 @@ _EVICTIONS: Final = ResourceRule("", ["pods/eviction"], ["CREATE"])
 (features/undo/history/follow_up.py).
 """
 _WRITES: Final = ("CREATE", "UPDATE")
+# Seconds. An agent's deletion is denied if its copy is late, so it gets more time than other writes.
+_DELETION_TIMEOUT: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,7 +162,16 @@ def build_history_webhooks(
             _build_history_webhook(
                 cluster_config,
                 f"agents-{index}",
-                [*deleted, *plain, *scales, _EVICTIONS.render()],
+                deleted,
+                shard.match_except_controllers_cel,
+                timeoutSeconds=_DELETION_TIMEOUT,
+            )
+        )
+        entries.append(
+            _build_history_webhook(
+                cluster_config,
+                f"writes-{index}",
+                [*plain, *scales, _EVICTIONS.render()],
                 shard.match_except_controllers_cel,
             )
         )
@@ -194,29 +205,7 @@ def build_history_webhooks(
                 namespaceSelector=protected_selector,
             )
         )
-    by_undo = join_with_or(
-        build_operation_in_cel("DELETE"),
-        f'request.?options.fieldManager.orValue("") == {quote_string(UNDO_FIELD_MANAGER)}',
-    )
-    aside = {
-        "objectSelector": _build_label_selector(LABEL_ASIDE, ["true"]),
-        "namespaceSelector": _build_label_selector(_NAMESPACE_NAME_LABEL, ["kube-system"], "NotIn"),
-        # Gardener does not hibernate a cluster in which a webhook could block the Services in
-        # `default`.
-        "failurePolicy": "Ignore" if cluster_config.may_hibernate else "Fail",
-    }
-    entries.append(
-        _build_history_webhook(
-            cluster_config,
-            "aside",
-            _build_webhook_rules(
-                RECORDED_CORE_RESOURCES, groups, ["UPDATE", "DELETE"], "Namespaced"
-            ),
-            build_is_human_cel(),
-            by_undo,
-            **aside,
-        )
-    )
+    entries += _build_put_aside_webhooks(cluster_config, groups)
     return [
         {**each, "clientConfig": build_client_config(cluster_config, path)}
         for each in (
@@ -228,6 +217,39 @@ def build_history_webhooks(
                 cluster_config, groups, fail_open_deletions, fail_closed=False
             ),
         )
+    ]
+
+
+def _build_put_aside_webhooks(cluster_config: ClusterConfig, groups: Sequence[str]) -> list[Json]:
+    """Build the entries for objects with the label `LABEL_ASIDE`.
+
+    Only the plugin's own update fails closed. A deletion never does, since an agent may have made a
+    controller set the label.
+    """
+    selectors = {
+        "objectSelector": _build_label_selector(LABEL_ASIDE, ["true"]),
+        "namespaceSelector": _build_label_selector(_NAMESPACE_NAME_LABEL, ["kube-system"], "NotIn"),
+    }
+    by_undo = f'request.?options.fieldManager.orValue("") == {quote_string(UNDO_FIELD_MANAGER)}'
+    return [
+        _build_history_webhook(
+            cluster_config,
+            "aside",
+            _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["UPDATE"], "Namespaced"),
+            build_is_human_cel(),
+            by_undo,
+            # Gardener does not hibernate a cluster in which a webhook could block the Services in
+            # `default`.
+            failurePolicy="Ignore" if cluster_config.may_hibernate else "Fail",
+            **selectors,
+        ),
+        _build_history_webhook(
+            cluster_config,
+            "aside-deletions",
+            _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"], "Namespaced"),
+            build_is_human_cel(),
+            **selectors,
+        ),
     ]
 
 

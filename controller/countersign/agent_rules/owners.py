@@ -1,0 +1,84 @@
+"""The agent rule for the owners of new objects (docs/rules.md, Owners of workloads).
+
+Deleting an owner deletes what it owns. So a protected object may only have an owner whose deletion
+requires the same approval: a workload, or a custom resource that the operator will notice.
+"""
+
+from typing import Final
+
+from countersign.agent_rules.rule import AgentRule, Finding, RuleContext
+from countersign.agent_rules.table import PROTECTED_KINDS
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.data_owners import EPHEMERAL_OWNER_KINDS
+from countersign.api.protected_kinds import FOLLOWED_KINDS, KINDS, RUNNING_KINDS
+from countersign.api.types import Change, Mode, Target
+from countersign.decision.classify import Deletion
+from countersign.decision.coverage import are_workloads_protected, find_environments_for_deletion
+from countersign.kube.document import get_list
+from countersign.kube.terms import RESOURCE, CelTerm, make_variable_term
+from countersign.policies.data_deletion import OWNERS
+
+_DENIAL: Final = (
+    "Agents may not create a protected object with this owner: deleting the owner would delete the object without approval. "
+    "Retry without metadata.ownerReferences."
+)
+_GROUP: Final = make_variable_term("request").get_field("resource.group")
+_IS_FOLLOWED: Final = (_GROUP + "/" + RESOURCE).is_in(
+    f"{kind.group}/{kind.resource}" for kind in FOLLOWED_KINDS
+)
+
+
+def _get_group(owner: CelTerm) -> CelTerm:
+    """The core group is `v1` here."""
+    return owner.get_field("apiVersion").take_text_before("/")
+
+
+def _get_group_and_kind(owner: CelTerm) -> CelTerm:
+    return _get_group(owner) + "/" + owner.get_field("kind")
+
+
+def _is_workload(owner: CelTerm) -> CelTerm:
+    return _get_group_and_kind(owner).is_in(
+        f"{kind.group or 'v1'}/{KINDS[kind].display_name}" for kind in RUNNING_KINDS
+    )
+
+
+def _is_lasting_custom_resource(owner: CelTerm) -> CelTerm:
+    ephemeral = (each.partition(".") for each in EPHEMERAL_OWNER_KINDS)
+    is_ephemeral = _get_group_and_kind(owner).is_in(
+        f"{group or 'v1'}/{kind}" for kind, _, group in ephemeral
+    )
+    return ~_get_group(owner).is_in(each or "v1" for each in BUILT_IN_GROUPS) & ~is_ephemeral
+
+
+def _needs_check(owner: CelTerm) -> CelTerm:
+    return ~(_IS_FOLLOWED & (_is_workload(owner) | _is_lasting_custom_resource(owner)))
+
+
+def _evaluate_owners(context: RuleContext) -> Finding:
+    request = context.request
+    # A namespace that is too new for the cache may be in any environment.
+    namespace = request.namespace if request.namespace in context.snapshot.namespaces else ""
+    target = Target(
+        request.group, request.version, request.resource, request.target_name, namespace
+    )
+    deletion = Deletion(target, Change(), {}, {}, namespace)
+    owners = get_list(request.object, "metadata", "ownerReferences")
+    is_workload = _is_workload(make_variable_term("owner"))
+    has_only_workloads = all(is_workload.evaluate({"owner": owner}) for owner in owners)
+    for environment in find_environments_for_deletion(
+        deletion, context.snapshot, context.who, context.profile
+    ):
+        protects_workloads = are_workloads_protected(environment, context.who, context.profile)
+        if environment.mode is Mode.ENFORCE and not (has_only_workloads and protects_workloads):
+            return _DENIAL
+    return None
+
+
+OWNER_RULE: Final = AgentRule(
+    "UnprotectedOwner",
+    [PROTECTED_KINDS],
+    _DENIAL,
+    OWNERS.exists("new", _needs_check),
+    _evaluate_owners,
+)

@@ -1,0 +1,145 @@
+"""No copy, no destruction: an agent's write that destroys something of other people's is allowed
+only together with its copy (docs/history.md).
+"""
+
+from contextlib import suppress
+from typing import Final
+
+from countersign.agent_rules.accounts import identify_agent_from_user
+from countersign.api.protected_kinds import SECRETS
+from countersign.api.types import Mode, Target
+from countersign.decision import denial
+from countersign.decision.decide import DenyVerdict
+from countersign.decision.request import Operation, Request
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.creations import CreationLookup
+from countersign.features.undo.history.destruction import (
+    becomes_ephemeral,
+    find_environments,
+    gains_owner,
+    identify_destroyed_part,
+    is_helm_release_record,
+    locate_object,
+)
+from countersign.features.undo.history.drafts import TOO_LARGE, Draft
+from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.shares import FullShares
+from countersign.kube.api import ApiError
+from countersign.webhook.annotations import add_audit_annotations_and_log_fields
+
+TOO_LARGE_TO_COPY: Final = "The object is too large for the history, so nobody could undo this."
+TOO_BUSY_TO_COPY: Final = (
+    "Countersign is copying too many large objects at once, so nobody could undo this. Retry once."
+)
+COPY_FAILED: Final = "Countersign failed to copy the object, so nobody could undo this."
+_NEW_OWNER: Final = (
+    "Kubernetes may delete an object together with its owner, and nobody could undo that. "
+    "So agents may not add ownerReferences to objects that others created. Retry without changing metadata.ownerReferences."
+)
+_NOT_RECORDED_AFTERWARDS: Final = "After this update, the history would take the object for a controller's, and nobody could undo its deletion."
+_SHARE_FULL: Final = (
+    "Your share of the history is full, so nobody could undo this. "
+    "A person frees space by deleting copies with `kubectl countersign discard`, or by raising the Helm value history.sizeMiB."
+)
+_UNWRITABLE: Final = "The history cannot be written, so nobody could undo this. `kubectl countersign doctor` shows a person why."
+REASONS: Final = (
+    TOO_LARGE_TO_COPY,
+    TOO_BUSY_TO_COPY,
+    COPY_FAILED,
+    _NEW_OWNER,
+    _NOT_RECORDED_AFTERWARDS,
+    _SHARE_FULL,
+    _UNWRITABLE,
+)
+"""The manual lists these."""
+
+# Seconds, less than the API server waits for /history (webhook_configuration.py). After that it
+# would allow the write without an answer.
+_WAIT_FOR_DELETION: Final = 3.0
+_WAIT_FOR_UPDATE: Final = 1.0
+
+
+class CopyRule:
+    """`with_secrets` says whether the contents of Secrets are recorded."""
+
+    def __init__(
+        self,
+        writer: HistoryEntryWriter,
+        creations: CreationLookup,
+        shares: FullShares,
+        *,
+        with_secrets: bool,
+    ) -> None:
+        self._writer = writer
+        self._creations = creations
+        self._shares = shares
+        self._with_secrets = with_secrets
+
+    def covers(self, request: Request, snapshot: Snapshot) -> bool:
+        """Whether the rule holds for this requester and place. This needs neither object."""
+        if request.operation is Operation.CREATE:
+            return False
+        if request.kind == SECRETS and not self._with_secrets:
+            return False
+        if identify_agent_from_user(request.user, snapshot) is None:
+            return False
+        environments = find_environments(locate_object(request), snapshot)
+        return any(each.mode is Mode.ENFORCE and each.keep_deleted for each in environments)
+
+    async def applies_to(self, request: Request, snapshot: Snapshot) -> bool:
+        """If the history does not show who created the object, it counts as somebody else's."""
+        if not self.covers(request, snapshot) or is_helm_release_record(request):
+            return False
+        if not (
+            identify_destroyed_part(request) or gains_owner(request) or becomes_ephemeral(request)
+        ):
+            return False
+        with suppress(ApiError):
+            return not await self._creations.is_requester_creator(request)
+        return True
+
+    async def copy_or_deny(
+        self, request: Request, snapshot: Snapshot, draft: Draft
+    ) -> AdmissionAnswer | str:
+        """Return the denial, or else why the write cannot be undone, which is "" once its copy is
+        stored.
+        """
+        if gains_owner(request):
+            return deny_without_copy(request, snapshot, _NEW_OWNER)
+        if becomes_ephemeral(request):
+            return deny_without_copy(request, snapshot, _NOT_RECORDED_AFTERWARDS)
+        if draft.entry.lost == TOO_LARGE:
+            return deny_without_copy(request, snapshot, TOO_LARGE_TO_COPY)
+        if await self._shares.is_full(draft.entry.author):
+            return deny_without_copy(request, snapshot, _SHARE_FULL)
+        if request.dry_run:
+            return ""
+
+        is_deletion = request.operation is Operation.DELETE
+        entry = draft.entry._replace(destroys=identify_destroyed_part(request))
+        failure = await self._writer.write(
+            draft._replace(entry=entry),
+            timeout=_WAIT_FOR_DELETION if is_deletion else _WAIT_FOR_UPDATE,
+        )
+        if failure is None:
+            return ""
+        if failure.is_too_large:
+            return deny_without_copy(request, snapshot, TOO_LARGE_TO_COPY)
+        if is_deletion:
+            return deny_without_copy(request, snapshot, _UNWRITABLE)
+        # An agent must be able to repair a setting while the history is broken.
+        return failure.description
+
+
+def deny_without_copy(request: Request, snapshot: Snapshot, why: str) -> AdmissionAnswer:
+    place = locate_object(request)
+    target = Target(place.group, place.version, place.resource, place.name, place.namespace)
+    who = snapshot.directory.identify_user(request.user)
+    context = denial.DenialContext(who, request.operation, target, snapshot.cluster.name)
+    return add_audit_annotations_and_log_fields(
+        request,
+        snapshot,
+        DenyVerdict(Reason.NO_COPY),
+        answer=denial.deny_without_copy(context, why),
+    )

@@ -1,0 +1,88 @@
+"""Builds the history entry for a write, before anything is stored."""
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from countersign.agent_rules.deployer_suspensions import build_sync_suspension_history_name
+from countersign.api.history import build_history_name_for_creation
+from countersign.api.protected_kinds import SECRETS
+from countersign.decision.identify import Agent
+from countersign.decision.request import Operation, Request
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.bodies import build_history_entry_body, pack_body
+from countersign.features.undo.history.destruction import find_environments, locate_object
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.kinds import must_store_history_in_secret
+from countersign.features.undo.history.storage import HELM_LABELS, generate_entry_name
+from countersign.kube.document import get_list, get_string, get_string_map, get_uid
+
+TOO_LARGE: Final = "it is too large to keep"
+_SECRETS_OMITTED: Final = "the contents of Secrets are not kept"
+# How long history entries are stored if no ProtectedEnvironment sets a period. An approved deletion
+# may extend this time.
+_FALLBACK_RETENTION: Final = timedelta(days=1)
+
+
+class Draft(NamedTuple):
+    """An entry with its compressed body, the names of its environments, and additional labels."""
+
+    entry: HistoryEntry
+    body: bytes
+    environments: str
+    labels: Mapping[str, str]
+
+
+def draft_entry(
+    request: Request, snapshot: Snapshot, now: datetime, *, with_secrets: bool
+) -> Draft | None:
+    """Return None for an update that changes nothing. `with_secrets` says whether the contents of
+    Secrets are recorded.
+    """
+    place = locate_object(request)
+    body = build_history_entry_body(
+        request.operation.value,
+        place,
+        request.old_object or {},
+        request.object or {},
+        subresource=request.subresource,
+    )
+    if body is None:
+        return None
+    if request.kind == SECRETS and not with_secrets:
+        packed = b""
+        lost = _SECRETS_OMITTED
+    else:
+        packed = pack_body(body)
+        lost = "" if packed else TOO_LARGE
+
+    subject = request.old_object or request.object or {}
+    who = snapshot.directory.identify_user(request.user)
+    agents = who.identities if isinstance(who, Agent) else ()
+    if request.operation is Operation.CREATE and get_uid(subject):
+        name = build_history_name_for_creation(get_uid(subject), request.user.username)
+    else:
+        name = build_sync_suspension_history_name(request) or generate_entry_name()
+    environments = find_environments(place, snapshot)
+    span = max((each.keep_deleted for each in environments), default=timedelta())
+    namespace = snapshot.namespaces.get(place.namespace)
+    owners = get_list(subject, "metadata", "ownerReferences")
+    entry = HistoryEntry(
+        name=name,
+        at=now,
+        until=now + (span or _FALLBACK_RETENTION),
+        operation=request.operation.value,
+        place=place,
+        uid=get_uid(subject),
+        agents=agents,
+        username=request.user.username,
+        based_on=get_string(request.old_object, "metadata", "resourceVersion"),
+        namespace_uid=namespace.meta.uid if namespace else "",
+        owners=tuple(get_string(owner, "uid") for owner in owners),
+        size=len(packed),
+        sealed=bool(packed) and must_store_history_in_secret(place),
+        lost=lost,
+    )
+    is_helms = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
+    names = ",".join(each.meta.name for each in environments)
+    return Draft(entry, packed, names, HELM_LABELS if is_helms else {})

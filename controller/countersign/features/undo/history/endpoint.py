@@ -1,0 +1,124 @@
+"""Answers the reviews at /history, which the API server sends for each write that may be recorded.
+
+Its webhook entries fail open: if a review gets no answer, or an HTTP error, the write is allowed
+without a copy. So an agent whose write cannot be copied gets a denial, whatever the cause.
+"""
+
+import logging
+from http import HTTPStatus
+from typing import Final
+
+from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
+from countersign.config.settings import Settings
+from countersign.decision.request import Request
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.features.undo.history.copy_rule import (
+    COPY_FAILED,
+    TOO_BUSY_TO_COPY,
+    TOO_LARGE_TO_COPY,
+    CopyRule,
+    deny_without_copy,
+)
+from countersign.features.undo.history.follow_up import FollowUpDenier
+from countersign.features.undo.history.recorder import HistoryRecorder
+from countersign.features.undo.history.routing import is_left_to_decision
+from countersign.features.undo.history.webhook_configuration import build_history_webhook_url_path
+from countersign.http.admission_review import InvalidReviewError, encode_admission_response
+from countersign.http.review_route import HttpReply
+from countersign.kube.errors import CannotDecideError
+from countersign.webhook.dependencies import WebhookDependencies
+
+_log: Final = logging.getLogger(__name__)
+
+_ALLOW: Final = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
+
+
+class HistoryEndpoint:
+    def __init__(
+        self,
+        dependencies: WebhookDependencies,
+        settings: Settings,
+        recorder: HistoryRecorder,
+        rule: CopyRule,
+        follow_ups: FollowUpDenier,
+    ) -> None:
+        self._dependencies = dependencies
+        self._settings = settings
+        self._recorder = recorder
+        self._rule = rule
+        self._follow_ups = follow_ups
+
+    def get_path(self) -> str:
+        """Return the URL path to which the API server posts, or "" while it is unknown."""
+        try:
+            snapshot = self._dependencies.state.snapshot()
+        except CannotDecideError:
+            return ""
+        return build_history_webhook_url_path(snapshot, self._settings.namespace)
+
+    async def answer_review(self, request: Request) -> HttpReply:
+        """Raises InvalidReviewError. The API server then allows ordinary work, and controllers that
+        carry out an approved deletion retry.
+        """
+        try:
+            answer = await self._answer(request)
+        except CannotDecideError as error:
+            raise InvalidReviewError(
+                f"Countersign cannot record this change for undo now: {error} Retry; if it persists, tell your platform team.",
+                HTTPStatus.SERVICE_UNAVAILABLE,
+            ) from error
+        except Exception:
+            # An agent may have written the object so that copying it fails, by deep nesting for one.
+            if reply := self._deny_if_copy_is_owed(request, COPY_FAILED):
+                _log.exception("review %s: copying failed, so it was denied", request.uid)
+                return reply
+            raise
+        return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, answer))
+
+    def answer_unreadable_review(self, header: Request, status: HTTPStatus) -> HttpReply | None:
+        """Deny an agent's write whose objects are too large or too deep to parse."""
+        is_busy = status is HTTPStatus.TOO_MANY_REQUESTS
+        return self._deny_if_copy_is_owed(
+            header, TOO_BUSY_TO_COPY if is_busy else TOO_LARGE_TO_COPY
+        )
+
+    async def _answer(self, request: Request) -> AdmissionAnswer:
+        started = self._dependencies.clock.monotonic()
+        if not self._has_own_approval_rule(request) and (
+            denial := await self._follow_ups.find_denial_of_workaround_attempt(request)
+        ):
+            return denial
+        if request.subresource == "eviction":  # An Eviction does not contain the pod.
+            return _ALLOW
+        snapshot = self._dependencies.state.snapshot()
+        if is_left_to_decision(request, snapshot, self._settings.profile):
+            return _ALLOW
+        answer = await self._recorder.record_or_deny(request, _ALLOW)
+        return answer if answer.allowed else self._log_denial(request, answer, started)
+
+    def _has_own_approval_rule(self, request: Request) -> bool:
+        """Reviewers can approve a write to a Secret that the history does not record. So it is not
+        denied as a workaround for a pending change request.
+        """
+        is_unrecorded = not self._settings.history_secrets
+        return is_unrecorded and UNRECORDED_SECRET_RULE.matches_request(request)
+
+    def _deny_if_copy_is_owed(self, request: Request, why: str) -> HttpReply | None:
+        started = self._dependencies.clock.monotonic()
+        try:
+            snapshot = self._dependencies.state.snapshot()
+        except CannotDecideError:
+            return None
+        if not self._rule.covers(request, snapshot):
+            return None
+        answer = self._log_denial(request, deny_without_copy(request, snapshot, why), started)
+        return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, answer))
+
+    def _log_denial(
+        self, request: Request, answer: AdmissionAnswer, started: float
+    ) -> AdmissionAnswer:
+        seconds = self._dependencies.clock.monotonic() - started
+        self._dependencies.metrics.observe_decision(
+            allowed=False, reason=answer.reason.value, seconds=seconds
+        )
+        return self._dependencies.record_decision(request, answer, seconds) or answer

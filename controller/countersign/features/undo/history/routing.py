@@ -1,0 +1,91 @@
+"""Says which call records a write, when the API server sends it to the webhook twice.
+
+The API server calls all validating webhooks in parallel, so /history cannot see the answer of
+/validate or /rules. It does not guess that answer either. It leaves a write to the deciding call
+only if the operator has reported as `InForce` the webhook entry that sends the write there. That
+call then denies the write, or records it (webhook/review.py).
+
+/history records every other write. At worst, an entry then exists twice, or for a write that was
+denied. `undo` detects both (evidence.py), but it could not detect a missing entry.
+"""
+
+from typing import Final
+
+from countersign.agent_rules.table import RULES
+from countersign.api.pod_kinds import POD_CREATING_KINDS
+from countersign.api.protected_kinds import KINDS, NAMESPACES, SCALABLE_KINDS
+from countersign.api.types import Mode, Profile
+from countersign.decision.classify import (
+    Deletion,
+    NamespaceRelabel,
+    classify_request,
+    has_zero_replicas,
+    is_load_balancer_removal,
+    parse_deletion,
+)
+from countersign.decision.decide import find_environments_requiring_approval
+from countersign.decision.identify import Agent
+from countersign.decision.request import Operation, Request
+from countersign.decision.snapshot import Snapshot
+from countersign.kube.document import get_list, get_mapping
+from countersign.kube.errors import CannotDecideError
+
+# The API server selects a request for these rules by the request alone. The others also depend on
+# what the operator last knew of the cluster, such as its privileged ServiceAccounts.
+_STATIC_RULES: Final = tuple(rule for rule in RULES if not rule.narrow and not rule.cloud)
+# The rules about other kinds, such as Secrets, apply only in some namespaces or with some settings.
+_STATIC_KINDS: Final = frozenset({*KINDS, *POD_CREATING_KINDS})
+
+
+def is_left_to_decision(request: Request, snapshot: Snapshot, profile: Profile) -> bool:
+    """Whether the API server certainly also sends this write to /validate or /rules."""
+    who = snapshot.directory.identify_user(request.user)
+    if isinstance(who, Agent) and not any(
+        snapshot.identities[name].in_force for name in who.identities
+    ):
+        return False
+    if isinstance(who, Agent) and _matches_static_rule(request):
+        return any(each.mode is Mode.ENFORCE for each in snapshot.environments.values())
+    change = _parse_protected_change(request)
+    if change is None:
+        return False
+    try:
+        applicable = find_environments_requiring_approval(
+            change, who, request.user, snapshot, profile
+        )
+    except CannotDecideError:
+        return False
+    return any(each.mode is Mode.ENFORCE and each.in_force for each in applicable.environments)
+
+
+def may_be_left_to_decision(request: Request) -> bool:
+    """Whether `is_left_to_decision` could be true, whatever another replica has in its cache."""
+    return _matches_static_rule(request) or _parse_protected_change(request) is not None
+
+
+def _matches_static_rule(request: Request) -> bool:
+    return request.kind in _STATIC_KINDS and any(
+        rule.matches_request(request) for rule in _STATIC_RULES
+    )
+
+
+def _parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
+    """The change, if environments can protect against it. These are the conditions of
+    policies/webhooks/destructive_requests.py.
+    """
+    if request.operation is Operation.DELETE or _causes_outage(request):
+        deletion = parse_deletion(request)
+        return deletion if isinstance(deletion, Deletion) else None
+    if request.operation is Operation.UPDATE and request.kind == NAMESPACES:
+        change = classify_request(request)
+        return change if isinstance(change, NamespaceRelabel) else None
+    return None
+
+
+def _causes_outage(request: Request) -> bool:
+    if request.kind in SCALABLE_KINDS:
+        absent = 0 if request.subresource == "scale" else 1
+        replicas = get_mapping(request.old_object, "spec").get("replicas", absent)
+        return has_zero_replicas(request) and replicas > 0
+    addresses = get_list(request.old_object, "status", "loadBalancer", "ingress")
+    return is_load_balancer_removal(request) and bool(addresses)

@@ -1,0 +1,73 @@
+"""An agent may create a protected object only with an owner whose deletion is protected, too."""
+
+from dataclasses import replace
+
+import pytest
+
+from countersign.api.types import GroupResource, Mode, Profile, Protect
+from tests.policies._hardened import ALICE, DEFAULT, IDENTITIES, SITE, build_request
+from tests.support.admission import collect_denials
+from tests.support.agent_rules import compile_admission_objects
+
+CONFIG_MAP = ("v1", "ConfigMap")
+DEPLOYMENT = ("apps/v1", "Deployment")
+CUSTOM = ("example.com/v1", "Shop")
+SECRETS = GroupResource("", "secrets")
+
+
+def is_denied(resource, *owners, user=None, profile=Profile.STANDARD, **spec):
+    plural, _, group = resource.partition(".")
+    references = [
+        {"apiVersion": version, "kind": kind, "name": "a", "uid": "1"} for version, kind in owners
+    ]
+    labels = {"kube-countersign.dev/agent": "kiro"}
+    new = {"metadata": {"name": "x", "labels": labels, "ownerReferences": references}, "spec": {}}
+    request = build_request("CREATE", plural, new, group=group)
+    environments = (replace(DEFAULT, **spec),)
+    built = compile_admission_objects(replace(SITE, profile=profile), IDENTITIES, environments)
+    denials = collect_denials(built, replace(request, user=user or request.user))
+    assert "ERROR" not in str(denials)
+    return "with this owner" in str(denials)
+
+
+@pytest.mark.parametrize(
+    "owner",
+    [
+        CONFIG_MAP,
+        ("v1", "Pod"),
+        ("v1", "Namespace"),
+        ("batch/v1", "Job"),
+        ("apps/v1", "ReplicaSet"),
+        ("coordination.k8s.io/v1", "Lease"),
+        ("argoproj.io/v1alpha1", "Workflow"),
+    ],
+)
+def test_unprotected_or_ephemeral_owner_is_denied(owner):
+    assert is_denied("deployments.apps", owner)
+    assert is_denied("services", CUSTOM, owner)
+    assert not is_denied("services", owner, user=ALICE)
+
+
+@pytest.mark.parametrize("owner", [DEPLOYMENT, ("v1", "Service"), CUSTOM])
+def test_workload_or_custom_resource_may_own_a_workload(owner):
+    assert not is_denied("services", owner)
+    assert not is_denied("deployments.apps", owner)
+
+
+def test_only_workloads_may_own_kinds_whose_owners_the_operator_does_not_follow():
+    routes = "httproutes.gateway.networking.k8s.io"
+    assert is_denied(routes, CUSTOM)
+    assert not is_denied(routes, DEPLOYMENT)
+    assert is_denied("secrets", CUSTOM, resources=(SECRETS,))
+    assert not is_denied("secrets", DEPLOYMENT, resources=(SECRETS,))
+    assert is_denied("secrets", DEPLOYMENT, resources=(SECRETS,), protect=Protect.DATA)
+
+
+def test_unprotected_object_may_have_any_owner():
+    assert not is_denied("secrets", CONFIG_MAP)
+    assert not is_denied("services", CONFIG_MAP, protect=Protect.DATA)
+    assert not is_denied("services", CONFIG_MAP, mode=Mode.AUDIT)
+
+
+def test_hardened_profile_protects_workloads_in_every_environment():
+    assert is_denied("services", CONFIG_MAP, protect=Protect.DATA, profile=Profile.HARDENED)

@@ -1,0 +1,47 @@
+"""The deletion of a custom resource is judged by the workloads that it owns."""
+
+import pytest
+
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import build_crd, deployment, manifest, unique_name
+
+
+@pytest.fixture
+def create_shop(cluster):
+    """Yields a function that has somebody create a custom resource, and perhaps its Deployment."""
+    group = f"{unique_name('shops')}.example.com"
+    home = cluster.namespace("shop")
+    shops = f"/apis/{group}/v1/namespaces/{home}/shops"
+
+    def create(name, user, *, with_deployment=True):
+        api = cluster.api_as(user)
+        uid = api.create(shops, manifest("Shop", name, api=f"{group}/v1"))["metadata"]["uid"]
+        body = deployment(name, replicas=0)
+        owner = {"apiVersion": f"{group}/v1", "kind": "Shop", "name": name, "uid": uid}
+        body["metadata"]["ownerReferences"] = [owner]
+        if with_deployment:
+            api.create(path("deployments", namespace=home), body)
+        return f"{shops}/{name}", path("deployments", name, namespace=home)
+
+    with cluster.api.kept(path("customresourcedefinitions"), build_crd("Shop", group)):
+        waiting.until(lambda: cluster.api.request("GET", shops).ok, "the kind was to be served")
+        yield create
+
+
+def test_deleting_an_owner_requires_the_approval_that_its_deployment_would(cluster, create_shop):
+    theirs, their_deployment = create_shop("theirs", "alice")
+    empty, _ = create_shop("empty", "alice", with_deployment=False)
+    own, _ = create_shop("own", "rogue")
+    waiting.until_denied(
+        lambda: cluster.delete("rogue", theirs, dry_run=True), "the owner's deletion"
+    )
+    cluster.delete("rogue", empty).passed()
+    cluster.delete("rogue", own).passed()
+
+    request = cluster.delete("rogue", theirs).held()
+    assert "/theirs: deleted with it" in cluster.request(request)["spec"]["change"]["lines"][0]
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
+    cluster.delete("rogue", theirs).passed()
+    cluster.api.wait_gone(their_deployment)

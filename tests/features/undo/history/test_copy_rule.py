@@ -1,0 +1,293 @@
+"""An agent destroys nothing of other people's without a copy."""
+
+import asyncio
+import base64
+import os
+from datetime import timedelta
+
+import pytest
+
+from countersign.features.undo.history import copy_rule
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.shares import measure_shares
+from countersign.kube.api import ApiError
+from tests.features.undo.history._recorded import STORE, HistoryHarness
+from tests.features.undo.volumes._retaining import DAY, reconcile_with_retention
+from tests.support.objects import KIRO, MINUTE, NOW
+from tests.support.operator import OperatorHarness
+from tests.support.world import build_api_path
+
+MIB = 2**20
+OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "1"}
+OTHER_AGENT = "system:serviceaccount:agents:claude"
+
+
+def random_text(size):
+    return base64.b64encode(os.urandom(size)).decode()
+
+
+def get_denial(answer):
+    assert not answer["allowed"]
+    return answer["status"]["message"]
+
+
+def prune(kept, after=MINUTE):
+    """The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB."""
+    operator = OperatorHarness(kept.world)
+    reconcile_with_retention(operator, after=after)
+    operator.reconcile_once(operator.room)
+    kept.replica.clock.forward(timedelta(seconds=3))
+    return operator
+
+
+def set_metadata(kept, plural="configmaps", **metadata):
+    old = kept.world.get(plural, "settings", namespace="payments")
+    return kept.show("UPDATE", plural, old, {**old, "metadata": old["metadata"] | metadata})
+
+
+def break_store(kept, plural="configmaps", error=None):
+    call = ("POST", build_api_path(plural, namespace=STORE))
+    kept.api.failing[call] = error or ApiError(403, "exceeded quota")
+
+
+@pytest.mark.parametrize("plural", ["configmaps", "secrets"])
+def test_deletion_and_overwrite_are_denied_if_the_copy_is_too_large(kept, plural):
+    kept.create("store", plural, data={"big": random_text(1_045_000), "small": "1"})
+    for answer in (kept.delete("store", plural), kept.change("store", plural, big="")):
+        assert "too large" in get_denial(answer)
+        assert "The person you work for can" in get_denial(answer)
+    assert kept.changes() == []
+    assert kept.change("store", plural, small="2")["allowed"]
+
+
+def test_denial_is_logged_and_shown_by_a_dry_run(kept):
+    kept.create(data={"big": random_text(1_045_000)})
+    assert "too large" in get_denial(kept.delete(dryRun=True))
+    kept.delete()
+    assert '"reason":"NoCopy"' in kept.replica.log.lines[-1]
+
+
+def test_padded_field_managers_do_not_make_the_copy_too_large(kept):
+    kept.create(data={"a": "1"})
+    padding = [{"manager": "x", "fieldsV1": {f"f:{random_text(1_100_000)}": {}}}]
+    kept.world.update(
+        "configmaps",
+        "settings",
+        lambda each: each["metadata"].update(managedFields=padding),
+        namespace="payments",
+    )
+    assert kept.change(a="2")["allowed"]
+    assert kept.delete()["allowed"]
+    assert kept.step().wanted["data"] == {"a": "1"}
+
+
+@pytest.mark.parametrize("plural", ["configmaps", "secrets"])
+def test_unwritable_store_denies_a_deletion_but_only_warns_of_an_overwrite(kept, plural):
+    kept.create("key", "secrets", data={"a": "1"})
+    break_store(kept, plural)
+    assert "cannot be written" in get_denial(kept.delete("key", "secrets"))
+    assert "cannot be undone" in kept.change("key", "secrets", a="2")["warnings"][0]
+
+
+def test_overwrite_is_denied_if_the_api_server_finds_the_copy_too_large(kept):
+    kept.create(data={"a": "1"})
+    break_store(kept, error=ApiError(500, "etcdserver: request is too large"))
+    assert "too large" in get_denial(kept.change(a="2"))
+
+
+def test_deletion_is_denied_if_the_store_does_not_answer_in_time(kept, monkeypatch):
+    monkeypatch.setattr(copy_rule, "_WAIT_FOR_DELETION", 0.01)
+    kept.create(data={"a": "1"})
+    create = kept.api.create
+    answered = asyncio.Event()
+
+    async def create_late(*arguments, **options):
+        await answered.wait()
+        return await create(*arguments, **options)
+
+    async def release_and_drain(drain=kept.drain):
+        answered.set()
+        await drain()
+
+    kept.api.create = create_late
+    kept.drain = release_and_drain
+    assert "cannot be written" in get_denial(kept.delete())
+
+
+def test_write_is_denied_if_copying_it_raises(kept, monkeypatch):
+    def fail(*_):
+        raise RecursionError
+
+    monkeypatch.setattr("countersign.features.undo.history.drafts.pack_body", fail)
+    kept.create(data={"a": "1"})
+    assert "failed to copy" in get_denial(kept.delete())
+    with pytest.raises(RecursionError):
+        kept.delete(by="erin")
+
+
+@pytest.mark.parametrize("plural", ["configmaps", "secrets", "serviceaccounts", "things"])
+def test_new_owner_is_denied(kept, plural):
+    kept.create("settings", plural)
+    assert "ownerReferences" in get_denial(set_metadata(kept, plural, ownerReferences=[OWNER]))
+
+
+def test_renaming_an_existing_owner_is_denied(kept):
+    """The garbage collector finds no owner of that name, and deletes the object."""
+    kept.create()
+    kept.world.update(
+        "configmaps",
+        "settings",
+        lambda each: each["metadata"].update(ownerReferences=[OWNER]),
+        namespace="payments",
+    )
+    assert not set_metadata(kept, ownerReferences=[OWNER | {"name": "other"}])["allowed"]
+    assert set_metadata(kept, ownerReferences=[])["allowed"]
+
+
+def test_making_an_object_look_like_a_controllers_is_denied(kept):
+    kept.create("settings", "endpoints")
+    labels = {"endpoints.kubernetes.io/managed-by": "endpoint-controller"}
+    assert "controller's" in get_denial(set_metadata(kept, "endpoints", labels=labels))
+
+
+def exempt_own_object(kept):
+    kept.world.delete("secrets", "key", namespace="payments")
+    kept.create("key", "secrets", data={"a": random_text(1_045_000)}, by=KIRO)
+    # Another replica answers, which knows of the creation only from the history.
+    other = kept.story.add_replica(history=True)
+    [extension] = [each for each in other.services.extensions if each.recorder]
+    kept.endpoint = extension.secret_paths["/history"].__self__
+    kept.drain = extension.finish
+
+
+def exempt_helm_record(kept):
+    kept.world.update(
+        "secrets", "key", lambda each: each.update(type="helm.sh/release.v1"), namespace="payments"
+    )
+
+
+def exempt_by_audit_mode(kept):
+    kept.story.update_spec("protectedenvironments", "default", mode="Audit")
+
+
+def exempt_by_no_retention(kept):
+    kept.story.update_spec("protectedenvironments", "default", keepDeleted="0s")
+
+
+@pytest.mark.parametrize(
+    "exempt", [exempt_own_object, exempt_helm_record, exempt_by_audit_mode, exempt_by_no_retention]
+)
+def test_exempt_deletion_is_allowed_without_a_copy(kept, exempt):
+    kept.create("key", "secrets", data={"a": random_text(1_045_000)})
+    exempt(kept)
+    assert kept.delete("key", "secrets")["allowed"]
+
+
+def test_name_and_labels_of_a_helm_record_exempt_nothing(kept):
+    name = "sh.helm.release.v1.shop.v1"
+    kept.create(name, "secrets", data={"a": random_text(1_045_000)}, labels={"owner": "helm"})
+    assert not kept.delete(name, "secrets")["allowed"]
+
+
+def test_another_agents_object_is_not_exempt(kept):
+    kept.create(data={"a": random_text(1_045_000)}, by=OTHER_AGENT)
+    assert not kept.delete()["allowed"]
+
+
+def test_secrets_are_exempt_if_their_contents_are_not_recorded():
+    kept = HistoryHarness(history_secrets=False)
+    kept.create("key", "secrets", data={"a": "1"})
+    assert kept.change("key", "secrets", a="2")["allowed"]
+
+
+def flood(kept):
+    for number in range(30):
+        kept.create(f"junk-{number}", data={"a": random_text(30_000)}, by=KIRO)
+        assert kept.change(f"junk-{number}", a=random_text(30_000))["allowed"]
+        assert kept.delete(f"junk-{number}")["allowed"]
+    prune(kept)
+
+
+def get_wanted(kept, name):
+    [step] = [each for each in kept.steps() if each.place.name == name]
+    return step.wanted.get("data")
+
+
+def test_large_first_copy_survives_a_flood(kept):
+    data = {"a": random_text(20_000)}
+    kept.create("key", "secrets", data=data)
+    kept.delete("key", "secrets")
+    flood(kept)
+    assert get_wanted(kept, "key") == data
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_values_return_although_later_overwrites_were_evicted(kept, is_deleted):
+    data = {"a": random_text(17_000), "b": "only copy"}
+    kept.create("key", "secrets", data=data)
+    for _ in range(3):
+        kept.change("key", "secrets", a=random_text(17_000))
+    kept.change("key", "secrets", b="")
+    if is_deleted:
+        kept.delete("key", "secrets")
+    flood(kept)
+    left = [each.entry for each in kept.changes() if each.entry.place.name == "key"]
+    assert [each.has_gap for each in left if each.operation == "UPDATE"] == [True, False]
+    assert get_wanted(kept, "key") == data
+
+
+def test_overwriting_the_same_value_again_and_again_does_not_fill_the_share(kept):
+    kept.create(data={"a": "first"})
+    for _ in range(3):
+        for _ in range(10):
+            assert kept.change(a=random_text(30_000))["allowed"]
+        prune(kept)
+    assert get_wanted(kept, "settings") == {"a": "first"}
+
+
+def test_full_share_denies_only_this_agent_until_a_copy_is_discarded(kept):
+    for name in "abcd":
+        kept.create(name, data={"a": random_text(40_000)})
+    kept.create("own", data={"a": "1"}, by=KIRO)
+    kept.delete("a")
+    assert 0.5 < get_share_metric(prune(kept)) < 1
+    kept.delete("b")
+    assert get_share_metric(prune(kept)) > 1
+    assert "kubectl countersign discard" in get_denial(kept.delete("c"))
+    assert not kept.change("c", a="")["allowed"]
+    assert kept.change("c", added="1")["allowed"]
+    assert kept.delete("own")["allowed"]
+    assert kept.delete("d", by=OTHER_AGENT)["allowed"]
+
+    [entry] = [each.entry for each in kept.changes() if each.entry.place.name == "a"]
+    kept.world.delete("configmaps", entry.name, namespace=STORE)
+    prune(kept)
+    assert kept.delete("c")["allowed"]
+
+
+def get_share_metric(operator):
+    text = operator.metrics.render_metrics()[0].decode()
+    return float(text.partition('countersign_history_share_used{agent="kiro"} ')[2].split()[0])
+
+
+def test_first_copies_expire(kept):
+    kept.create(data={"a": random_text(70_000)})
+    kept.create("next")
+    kept.delete()
+    prune(kept)
+    assert not kept.delete("next")["allowed"]
+    prune(kept, 8 * DAY)
+    assert kept.changes() == []
+    assert kept.delete("next")["allowed"]
+
+
+def test_agents_that_together_need_too_much_leave_a_modest_one_its_part():
+    place = ObjectLocation("", "v1", "configmaps", "shop", "a")
+
+    def copy(agent, size):
+        return HistoryEntry(agent, NOW, NOW, "DELETE", place, agents=(agent,), size=size)
+
+    heavy = [copy(f"heavy-{number}", 6 * MIB) for number in range(6)]
+    shares = measure_shares([*heavy, copy("modest", 3 * MIB)], 128 * MIB)
+    assert [agent for agent, used in shares.items() if used < 1] == ["modest"]
+    assert max(measure_shares(heavy[:5], 128 * MIB).values()) < 1

@@ -1,0 +1,115 @@
+"""/history leaves a write to the deciding call only if the API server certainly sends it there."""
+
+from dataclasses import replace
+
+import pytest
+
+from countersign.api.types import Cluster, GroupResource, Meta, Mode, Namespace, Profile, Protect
+from countersign.decision.request import Operation, Request
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.routing import is_left_to_decision, may_be_left_to_decision
+from countersign.policies.agent_label import list_kinds_that_get_agent_label
+from tests.agent_rules._escalating import STRENGTH
+from tests.features.undo.history._recorded import STORE
+from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_request
+from tests.support.admission import list_called_rule_webhooks, list_called_webhooks
+from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import KIRO, build_user_info
+
+OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "1"}
+UNLABELLED = [
+    GroupResource("", "secrets"),
+    GroupResource("", "configmaps"),
+    GroupResource("", "serviceaccounts"),
+    GroupResource("networking.k8s.io", "networkpolicies"),
+    GroupResource("example.com", "things"),
+]
+
+
+def build(spec=None, status=None, **metadata):
+    labels = {"kube-countersign.dev/agent": "kiro"}
+    metadata = {"name": "x", "uid": "u", "labels": labels, **metadata}
+    return {"metadata": metadata, "spec": spec or {}, "status": status or {}}
+
+
+BALANCER = {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}
+WRITES = [
+    ("DELETE", build(), None),
+    ("UPDATE", build(), build({"paused": True})),
+    ("UPDATE", build(), build(ownerReferences=[OWNER])),
+    ("CREATE", None, build(ownerReferences=[OWNER])),
+    ("UPDATE", build(finalizers=["orphan"]), build()),
+    ("UPDATE", build({"replicas": 2}), build({"replicas": 0})),
+    ("UPDATE", build({"replicas": 0}), build({"replicas": 0, "paused": True})),
+    ("UPDATE", build({"type": "LoadBalancer"}, BALANCER), build({"type": "ClusterIP"})),
+    ("UPDATE", build({"type": "LoadBalancer"}), build({"type": "ClusterIP"})),
+]
+
+
+def build_snapshot(environment, *, in_force=True):
+    return Snapshot(
+        Cluster("test", "uid"),
+        identities={each.meta.name: replace(each, in_force=in_force) for each in IDENTITIES},
+        environments={environment.meta.name: replace(environment, in_force=True)},
+        namespaces={"shop": Namespace(Meta("shop"), {}, {}, "")},
+    )
+
+
+def build_write(kind, operation, old, new):
+    return Request(
+        uid="1",
+        operation=Operation(operation),
+        group=kind.group,
+        version="v1",
+        resource=kind.resource,
+        subresource="",
+        namespace="shop",
+        name="x",
+        user=build_user_info(KIRO),
+        object=new,
+        old_object=old,
+        dry_run=False,
+    )
+
+
+@pytest.mark.parametrize(
+    "environment",
+    [
+        DEFAULT,
+        replace(DEFAULT, protect=Protect.DATA, resources=(UNLABELLED[0],)),
+        replace(DEFAULT, mode=Mode.AUDIT),
+    ],
+    ids=["default", "data and Secrets", "audit"],
+)
+def test_every_write_that_is_left_reaches_a_deciding_entry(environment):
+    compiled = compile_admission_objects(SITE, IDENTITIES, (environment,), strength=STRENGTH)
+    snapshot = build_snapshot(environment)
+    left = 0
+    for kind in {*list_kinds_that_get_agent_label(SITE, [environment]), *UNLABELLED}:
+        for operation, old, new in WRITES:
+            write = build_write(kind, operation, old, new)
+            if not is_left_to_decision(write, snapshot, Profile.STANDARD):
+                continue
+            left += 1
+            sent = build_request(operation, kind.resource, new, old, group=kind.group, place="shop")
+            called = list_called_webhooks(compiled[-1], sent)
+            assert called or list_called_rule_webhooks(compiled, sent), (kind, operation, new)
+            assert may_be_left_to_decision(write)
+    assert (left > 100) == (environment.mode is Mode.ENFORCE)
+
+
+def test_nothing_is_left_for_an_agent_that_is_not_in_force_yet():
+    snapshot = build_snapshot(DEFAULT, in_force=False)
+    deployments = GroupResource("apps", "deployments")
+    writes = [build_write(deployments, *each) for each in WRITES]
+    assert not any(is_left_to_decision(each, snapshot, Profile.STANDARD) for each in writes)
+
+
+def test_deletion_is_recorded_until_the_operator_has_applied_a_newly_protected_kind(kept):
+    listed = [{"group": "", "resource": "secrets"}]
+    kept.story.update_spec("protectedenvironments", "default", resources=listed)
+    kept.create("key", "secrets", data={"a": "1"})
+    kept.delete("key", "secrets", stored=False)
+    kept.report_in_force()
+    kept.delete("key", "secrets", stored=False)
+    assert len(kept.world.list_objects("configmaps", namespace=STORE)) == 1
