@@ -63,7 +63,7 @@ class OperatorProcessHarness:
                 metrics=OperatorMetrics(version="1"),
                 watches=IdleComponent(),
                 events=IdleComponent(),
-                owners=IdleComponent(),
+                owners=[IdleComponent()],
                 loops=(self.upkeep,),
                 extensions=(OperatorExtension(task=IdleComponent().run),),
                 outage=IdleComponent(),

@@ -528,9 +528,9 @@ def test_registering_a_new_reviewer_never_lets_a_sponsor_approve_their_agents_re
 
 def test_every_environment_field_is_checked_for_changes_that_weaken_protection():
     """A new field must get a weakening rule, or be listed here with the reason why it needs none."""
-    # Metadata protects nothing. Only the operator writes a lockdown, and break-glass has its own
+    # Metadata protects nothing. Only the operator writes the status, and break-glass has its own
     # conditions (decision/emergency.py).
-    harmless = {"meta", "lockdown", "glass"}
+    harmless = {"meta", "lockdown", "in_force", "glass"}
     rules_weakened = {
         field
         for change, _ in WEAKER

@@ -31,7 +31,9 @@ def build_sample(resource, name, namespace):
         "secrets": {"data": {"key": base64.b64encode(b"only copy").decode()}},
         "endpoints": {"subsets": [{"addresses": [{"ip": "192.0.2.1"}]}]},
         "events": event,
-        "limitranges": {"spec": {"limits": [{"type": "Pod", "min": {"ephemeral-storage": "0"}}]}},
+        "limitranges": {
+            "spec": {"limits": [{"type": "PersistentVolumeClaim", "max": {"storage": "1Ti"}}]}
+        },
         "namespaces": {},
         "nodes": {},
         "persistentvolumeclaims": {"spec": claim()["spec"]},

@@ -40,7 +40,7 @@ def test_deleting_an_owner_requires_the_approval_that_its_deployment_would(clust
     cluster.delete("rogue", own).passed()
 
     request = cluster.delete("rogue", theirs).held()
-    assert "/theirs: deleted with it" in cluster.request(request)["spec"]["change"]["lines"][0]
+    assert "/theirs: deleted with it" in cluster.request(request)["change"]["lines"][0]
     cluster.approve(request)
     cluster.wait_for(request, "Approved")
     cluster.delete("rogue", theirs).passed()

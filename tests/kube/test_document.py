@@ -66,3 +66,14 @@ def test_json_accessors_return_empty_values_for_missing_or_mistyped_fields():
     assert document.get_string_map(TREE, "metadata", "labels") == {"a": "b"}
     assert list(document.get_list(TREE, "metadata", "list")) == [1, 2]
     assert list(document.get_list(TREE, "metadata", "name")) == []
+
+
+def test_one_deeply_nested_object_does_not_make_a_list_unreadable():
+    deep = '{"f:\\"}[":' * 5000 + "[]" + "}" * 5000
+    raw = f'{{"items":[{{"name":"a","fields":{deep},"after":1.50}},{{"name":"b"}}]}}'
+    with pytest.raises(ValueError, match="too deeply"):
+        document.parse_json(raw)
+    first, second = document.parse_api_json(raw.encode())["items"]
+    assert (first["name"], first["after"].text, second) == ("a", "1.50", {"name": "b"})
+    with pytest.raises(ValueError, match="delimiter"):
+        document.parse_api_json(raw[:40_000])

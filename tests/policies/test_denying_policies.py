@@ -462,9 +462,7 @@ class TestAgents:
             == []
         )
         made = collect_denials(ALL, replace(asked, operation="CREATE", old=None))
-        assert bool(made) is (
-            resource in ("persistentvolumeclaims", "customresourcedefinitions")
-        ), "what holds data itself"
+        assert bool(made) is (resource != "clusters"), "what holds data itself, or runs"
         for user in (ALICE, "system:serviceaccount:kube-system:statefulset-controller"):
             assert collect_denials(ALL, replace(asked, user=user)) == []
 
@@ -608,11 +606,9 @@ class TestAgents:
         )
 
     def test_agent_policies_are_omitted_when_no_agent_is_registered(self):
-        assert not [
-            guard
-            for guard in compile_admission_objects(SITE, (), (DEFAULT,))
-            if "agents" in guard.name
-        ]
+        """The one that remains also stops cleanup jobs."""
+        names = {each.name for each in compile_admission_objects(SITE, (), (DEFAULT,))}
+        assert {name for name in names if "agents" in name} == {"countersign-agents-inside"}
 
 
 HOOKS, DEFINITIONS = (

@@ -18,7 +18,7 @@ from threading import Lock, Thread
 from typing import IO, TYPE_CHECKING, Any, Final, Protocol, cast
 
 from countersign.api.names import GROUP
-from countersign.kube.document import JsonObject, get_list, get_string, parse_json
+from countersign.kube.document import JsonObject, get_list, get_string, parse_api_json
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_for_display
 
@@ -405,7 +405,7 @@ def run_concurrently(*calls: Callable[[], Any]) -> list[Any]:
 
 def _parse_json_output(output: str) -> Any:
     try:
-        return parse_json(output)
+        return parse_api_json(output)
     except ValueError as error:
         raise KubectlError(
             f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {output[:100]!a}",

@@ -28,7 +28,7 @@ from countersign.kube.api import (
     NotFoundError,
     parse_list_page,
 )
-from countersign.kube.document import JsonObject, get_string, parse_json
+from countersign.kube.document import JsonObject, get_string, parse_api_json
 from countersign.kube.trust import allow_legacy_ca_certificates
 
 MAX_PAGE_OBJECTS: Final = 250
@@ -346,7 +346,7 @@ def _parse_watch_event(line: bytes | bytearray) -> JsonObject:
 
 def _parse_response(raw: bytes | bytearray) -> JsonObject:
     try:
-        tree = parse_json(raw)
+        tree = parse_api_json(raw)
     except ValueError as error:
         raise ApiError(0, f"The API server's answer is not JSON: {error}.") from error
     return tree if isinstance(tree, dict) else {}

@@ -4,6 +4,7 @@ Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received (
 """
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from json.encoder import encode_basestring_ascii
 from typing import Any, Final, Self, TypeAlias
@@ -13,6 +14,8 @@ Json: TypeAlias = dict[str, Any]
 JsonObject: TypeAlias = Mapping[str, Any]
 
 _EMPTY: Final[JsonObject] = {}
+_MAX_API_DEPTH: Final = 200
+_STRING_OR_BRACKET: Final = r'"(?:[^"\\]++|\\.)*+"|[{}\[\]]'
 
 
 class ExactNumber(float):
@@ -35,6 +38,38 @@ def parse_json(raw: bytes | bytearray | str) -> Any:
         return json.loads(raw, parse_float=ExactNumber, parse_constant=reject_nan_and_infinity)
     except RecursionError as error:
         raise ValueError("JSON is nested too deeply") from error
+
+
+def parse_api_json(raw: bytes | bytearray | str) -> Any:
+    """Parse an answer of the API server. Raises ValueError.
+
+    Kubernetes stores objects that are nested more deeply than Python can parse, and any agent can
+    write one through `managedFields`. Their deepest parts become null, so that one such object
+    cannot make a whole list or watch unreadable.
+    """
+    try:
+        return parse_json(raw)
+    except ValueError as error:
+        if not isinstance(error.__cause__, RecursionError):
+            raise
+    return parse_json(_cut_deep_values(raw if isinstance(raw, str) else raw.decode()))
+
+
+def _cut_deep_values(text: str) -> str:
+    parts = []
+    start = 0
+    depth = 0
+    for token in re.finditer(_STRING_OR_BRACKET, text):
+        first = text[token.start()]
+        if first in "{[":
+            depth += 1
+            if depth == _MAX_API_DEPTH:
+                parts += [text[start : token.start()], "null"]
+        elif first in "}]":
+            if depth == _MAX_API_DEPTH:
+                start = token.end()
+            depth -= 1
+    return "".join([*parts, text[start:]])
 
 
 def render_canonical_json(value: Any) -> str:

@@ -101,6 +101,7 @@ class TestApplyingAdmissionObjects:
         await world.compiled.apply_admission_objects([], [build_environment()], [], b"PEM")
         left = {path.rpartition("/")[2] for path in world.get_admission_objects()}
         for_everybody = (
+            "agents-inside",
             "guards",
             "guards-2",
             "kept",

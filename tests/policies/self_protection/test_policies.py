@@ -281,10 +281,24 @@ def test_agents_cannot_create_webhooks_that_match_our_api_group(resource, groups
             )
             == []
         )
-    assert (
-        collect_denials(ALL, SimulatedRequest(KIRO, "DELETE", resource, old=tree, group=ADMISSION))
-        == []
-    ), "its own it may take away"
+
+
+@pytest.mark.parametrize(
+    "resource", ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"]
+)
+def test_agents_cannot_remove_webhooks(resource):
+    def build(*names):
+        return {"metadata": {"name": "x"}, "webhooks": [{"name": name} for name in names]}
+
+    def is_denied(user, new):
+        operation = "UPDATE" if new else "DELETE"
+        request = SimulatedRequest(user, operation, resource, new, build("a", "b"), ADMISSION)
+        return "may not delete webhook" in str(collect_denials(ALL, request))
+
+    for new in (None, build(), build("a"), build("a", "renamed")):
+        assert is_denied(KIRO, new)
+        assert not is_denied(ALICE, new)
+    assert not is_denied(KIRO, build("b", "a", "c"))
 
 
 # ── policy_jail ───────────────────────────────────────────────────────────────────────────────────
