@@ -59,15 +59,34 @@ def test_deleting_a_persistent_volume_needs_approval_even_from_its_creator():
     assert not counts_as_own_work(VOLUME)
 
 
+WEB = Target("apps", "v1", "deployments", "web", "shop")
+
+
+@pytest.mark.parametrize(
+    ("original", "creator"),
+    [
+        ("deployments.apps/shop/web", KIRO),
+        ("deployments.apps/shop", KIRO),  # The name was generated.
+        ("deployments.apps/shop/we", ""),
+        ("deployments.apps/shop/web-primary", ""),
+        ("deployments.apps/staging/web", ""),
+        ("redis.redis.redis.opstreelabs.in/shop/web", ""),
+    ],
+)
+def test_creator_annotation_that_was_copied_from_another_object_is_ignored(original, creator):
+    annotations = {**NOTE, "kube-countersign.dev/created-as": original}
+    assert get_creator(WEB, LABEL, annotations) == creator
+
+
 def test_creator_annotation_is_trusted_only_together_with_a_countersign_label():
     assert (
-        get_creator(LABEL, NOTE)
-        == get_creator({"kube-countersign.dev/made-by": "person"}, NOTE)
+        get_creator(WEB, LABEL, NOTE)
+        == get_creator(WEB, {"kube-countersign.dev/made-by": "person"}, NOTE)
         == KIRO
     )
     assert (
-        get_creator({}, NOTE)
-        == get_creator({"agent": "kiro"}, NOTE)
-        == get_creator(LABEL, {})
+        get_creator(WEB, {}, NOTE)
+        == get_creator(WEB, {"agent": "kiro"}, NOTE)
+        == get_creator(WEB, LABEL, {})
         == ""
     )

@@ -7,14 +7,13 @@ from datetime import timedelta
 import pytest
 
 from countersign.api.names import (
+    ANNOTATION_CREATED_AS,
     ANNOTATION_CREATED_BY,
     LABEL_AGENT,
     LABEL_PERSON,
     LABEL_PROTECTED,
 )
-from countersign.api.types import ProtectFrom, Selector
-from countersign.decision.labels import LabellingContext, build_label_patch
-from countersign.decision.request import Operation, Request, UserInfo
+from countersign.api.types import GroupResource, ProtectFrom, Selector
 from tests.policies._cluster import (
     ALICE,
     DEFAULT,
@@ -24,17 +23,14 @@ from tests.policies._cluster import (
     NAMESPACE_CONTROLLER,
     OPERATOR,
     ROGUE,
-    SITE,
 )
+from tests.policies._labelling import CONFIG, apply_labelling_webhook, is_webhook_called
 from tests.support.admission import (
     SimulatedRequest,
-    _apply_json_patch,
-    _matches_webhook_entry,
     apply_mutating_policies,
     collect_denials,
 )
 from tests.support.agent_rules import compile_admission_objects
-from tests.support.cel import evaluate
 
 PEOPLE = replace(
     DEFAULT,
@@ -44,74 +40,61 @@ PEOPLE = replace(
     exclude=(),
 )
 SHOP = {"team": "shop"}
-KINDS = {"namespaces": "", "deployments": "apps", "persistentvolumeclaims": "", "pods": ""}
+KINDS = {
+    "namespaces": "",
+    "deployments": "apps",
+    "persistentvolumeclaims": "",
+    "pods": "",
+    "jobs": "batch",
+    "queues": "rabbitmq.com",
+    "kafkas": "kafka.strimzi.io",
+}
 LABELS = [{}, {LABEL_AGENT: "rogue"}, {LABEL_PERSON: "person"}, {LABEL_PROTECTED: "People"}]
 CREATORS = ["", KIRO, ROGUE, f"person:{ALICE}"]
+OWNERS = [{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "1"}]
 
 
-def build_document(labels, creator, replicas=1, **metadata):
+def build_document(labels, creator, original="", replicas=1, **metadata):
+    notes = {ANNOTATION_CREATED_BY: creator, ANNOTATION_CREATED_AS: original}
     metadata |= {"labels": labels} if labels else {}
-    metadata |= {"annotations": {ANNOTATION_CREATED_BY: creator}} if creator else {}
+    metadata |= (
+        {"annotations": {key: value for key, value in notes.items() if value}}
+        if creator or original
+        else {}
+    )
     return {"metadata": {"name": "x", **metadata}, "spec": {"replicas": replicas}}
 
 
 def generate_write_requests(user, resource):
     where = {"group": KINDS[resource], "name": "x", "namespace": "x", "home": SHOP}
-    states = list(itertools.product(LABELS, CREATORS))
+    originals = ["", f"{GroupResource(KINDS[resource], resource)}/x/x", "others/x/x"]
+    states = list(itertools.product(LABELS, CREATORS, originals))
     for state in states:
         yield SimulatedRequest(user, "CREATE", resource, build_document(*state), **where)
         yield SimulatedRequest(
-            user, "CREATE", resource, build_document(*state), **{**where, "home": {}}
+            user,
+            "CREATE",
+            resource,
+            build_document(*state, ownerReferences=OWNERS),
+            **{**where, "home": {}},
         )
-    # Each stored state is combined with a third of the submitted states, sent as a manifest file,
-    # as a change, or as a no-op update.
+    # Each stored state is combined with some of the submitted states, sent as a manifest file, as a
+    # change, as a no-op update, or with an owner.
     for number, (old, new) in enumerate(itertools.product(states, states)):
-        if number % 3 and old != new:
+        if number % 23 and old != new:
             continue
         stored = build_document(*old, uid="u", finalizers=["example.com/keep"])
         sent = [
             build_document(*new),
             build_document(*new, replicas=2, uid="u", finalizers=["example.com/keep"]),
             build_document(*new, uid="u", finalizers=["example.com/keep"]),
-        ][number // 3 % 3]
+            build_document(*new, uid="u", ownerReferences=OWNERS),
+        ][number // 23 % 4]
         yield SimulatedRequest(user, "UPDATE", resource, sent, stored, **where)
 
 
-def is_webhook_called(built, ask):
-    [configuration] = [each for each in built if each.kind == "MutatingWebhookConfiguration"]
-    return any(
-        _matches_webhook_entry(entry, ask)
-        and evaluate(entry["matchConditions"][0]["expression"], **ask.build_cel_variables())
-        for entry in configuration.body["webhooks"]
-    )
-
-
-def apply_labelling_webhook(built, ask, environments):
-    if not is_webhook_called(built, ask):
-        return ask
-    request = Request(
-        "uid",
-        Operation(ask.operation),
-        ask.group,
-        "v1",
-        ask.resource,
-        "",
-        ask.namespace,
-        ask.name,
-        UserInfo(ask.user),
-        ask.object,
-        ask.old,
-        dry_run=False,
-    )
-    agent = "kiro" if ask.user == KIRO else ""
-    given = LabellingContext(agent, environments, ask.home, OPERATOR, secrets=False)
-    for operation in build_label_patch(request, given):
-        ask = replace(ask, object=_apply_json_patch(ask.object, operation))
-    return ask
-
-
 def compile_without_mutating_policy(*environments):
-    return compile_admission_objects(replace(SITE, mutating=False), IDENTITIES, environments)
+    return compile_admission_objects(replace(CONFIG, mutating=False), IDENTITIES, environments)
 
 
 @pytest.mark.parametrize("resource", KINDS)
@@ -124,7 +107,7 @@ def test_labelling_webhook_and_mutating_policy_store_the_same_object(user, envir
     by_policy, by_webhook = (
         [each for each in built if each.name.startswith("countersign-label")]
         for built in (
-            compile_admission_objects(SITE, IDENTITIES, (environment,)),
+            compile_admission_objects(CONFIG, IDENTITIES, (environment,)),
             compile_without_mutating_policy(environment),
         )
     )

@@ -9,12 +9,13 @@ from typing import Final
 from countersign.agent_rules import acts
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import LABEL_AGENT
+from countersign.api.types import Target
 from countersign.decision.own_work import get_creator
 from countersign.kube.cel import quote_string
 from countersign.kube.document import get_string_map
 from countersign.kube.terms import NEW, OLD, CelTerm
 from countersign.policies.matching import USERNAME
-from countersign.policies.metadata import CREATOR
+from countersign.policies.metadata import CREATOR, build_is_copy_cel
 
 # Deleting Secrets of these types needs no approval: Helm deletes old release Secrets in each
 # upgrade, and Kubernetes regenerates tokens. An agent cannot change a Secret to such a type,
@@ -39,7 +40,7 @@ ERASES: Final = ~OLD.get_field("type").is_in(_EXEMPT_SECRET_TYPES) & _OLD_DATA.e
 def render_requester_is_not_creator_cel(_: RuleFilterInputs) -> str:
     """Return CEL that checks that the requester did not create the Secret."""
     is_labelled = f"{quote_string(LABEL_AGENT)} in oldObject.metadata.?labels.orValue({{}})"
-    return f"!({is_labelled} && {CREATOR.old_value} == {USERNAME})"
+    return f"!({is_labelled} && {CREATOR.old_value} == {USERNAME} && !({build_is_copy_cel('oldObject')}))"
 
 
 def evaluate_secret_erasure(rule_context: RuleContext) -> Finding:
@@ -54,7 +55,8 @@ def evaluate_secret_erasure(rule_context: RuleContext) -> Finding:
     is_open = namespace and not rule_context.snapshot.covering.find_for_namespace(
         request.namespace, namespace.labels
     )
-    if is_open or get_creator(*metadata_checks) == request.user.username:
+    secret = Target("", "v1", "secrets", request.target_name, request.namespace)
+    if is_open or get_creator(secret, *metadata_checks) == request.user.username:
         return None
     uid = request.target_uid
     return acts.build_access_request(

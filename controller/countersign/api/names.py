@@ -35,6 +35,10 @@ ANNOTATION_CREATED_BY: Final = f"{GROUP}/created-by"
 both may have the same username.
 """
 PERSON_PREFIX: Final = "person:"
+ANNOTATION_CREATED_AS: Final = f"{GROUP}/created-as"
+"""Names the object to which the creator annotation applies, so that a copy of both on another object
+has no effect (decision/own_work.py).
+"""
 
 ANNOTATION_ENVIRONMENTS: Final = f"{GROUP}/environments"
 ANNOTATION_LOG: Final = f"{GROUP}/log"
@@ -86,6 +90,8 @@ anybody may have deleted. The PVC's UID follows it.
 
 LABEL_HISTORY: Final = f"{GROUP}/history"
 """The label on each history entry (features/undo/history/entry.py)."""
+LABEL_ASIDE: Final = f"{GROUP}/put-aside"
+"""Makes the history save an object before `undo` replaces it."""
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"
 """A key in the `extra` field of Countersign's own SubjectAccessReviews.

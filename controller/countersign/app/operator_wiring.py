@@ -283,6 +283,7 @@ def _build_admission_config_compiler(
         split_webhooks=settings.split_webhooks,
         unkept_secrets=not settings.history_secrets,
         deletion_triggers=settings.deletion_triggers,
+        unlabelled_kinds=settings.unlabelled_kinds,
         observed=lambda: data_owner_tracker.observed,
         privileged_accounts=privileged_accounts.get_current_privileged_accounts,
     )

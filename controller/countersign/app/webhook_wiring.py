@@ -108,6 +108,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
             state,
             namespace=settings.namespace,
             secrets=not settings.history_secrets,
+            unlabelled_kinds=settings.unlabelled_kinds,
             observe=attempts.log_write_unless_history_will,
         ),
         extensions=extensions,

@@ -9,8 +9,9 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, TypeAlias
 
-from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, PVCS, STATEFUL_SETS
 from countersign.api.retained_volumes import parse_volume
+from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
 from countersign.decision.own_work import get_creator
 from countersign.decision.statefulset_retention import select_stateful_set_pvcs
@@ -18,6 +19,7 @@ from countersign.kube.document import (
     JsonObject,
     get_list,
     get_name,
+    get_namespace,
     get_string,
     get_string_map,
     get_uid,
@@ -45,7 +47,7 @@ class CreatorFinder:
         self._sets = sets
 
     async def find_creators(
-        self, objects: Sequence[JsonObject], pvcs: Sequence[JsonObject]
+        self, objects: Sequence[tuple[GroupResource, JsonObject]], pvcs: Sequence[JsonObject]
     ) -> Mapping[str, str]:
         """Maps each creator's username to the name of one of their objects; "" stands for an
         unknown creator.
@@ -54,25 +56,27 @@ class CreatorFinder:
         """
         owners = {
             get_string(owner, "uid")
-            for each in objects
-            if not _get_recorded_creator(each)
+            for kind, each in objects
+            if not _get_recorded_creator(kind, each)
             for owner in get_list(each, "metadata", "ownerReferences")
         }
         if len(pvcs) + len(owners) > _MAX_READS:
             return {"": ""}
-        found = {await self._find_object_creator(each): get_name(each) for each in objects}
+        found = {
+            await self._find_object_creator(kind, each): get_name(each) for kind, each in objects
+        }
         return found | {await self._find_pvc_creator(claim): get_name(claim) for claim in pvcs}
 
-    async def _find_object_creator(self, document: JsonObject) -> str:
-        marked = _get_recorded_creator(document)
+    async def _find_object_creator(self, kind: GroupResource, document: JsonObject) -> str:
+        marked = _get_recorded_creator(kind, document)
         if marked:
             return marked
         above = await self._ancestry.find_owners(document)
         creators = {
-            _get_recorded_creator(owner)
-            if kind in CREATOR_TRACKED_KINDS and _is_not_older_than(document, owner)
+            _get_recorded_creator(owner_kind, owner)
+            if owner_kind in CREATOR_TRACKED_KINDS and _is_not_older_than(document, owner)
             else ""
-            for kind, owner in above.top_owners
+            for owner_kind, owner in above.top_owners
         }
         return creators.pop() if len(creators) == 1 and not above.unreadable else ""
 
@@ -90,23 +94,23 @@ class CreatorFinder:
             mark
             and mark.creator
             and mark.uid == get_uid(pvc)
-            and not _get_recorded_creator(pvc)
+            and not _get_recorded_creator(PVCS, pvc)
             and not get_list(pvc, "metadata", "ownerReferences")
         ):
             return (
                 mark.creator
-                if all(_get_recorded_creator(each) == mark.creator for each in above)
+                if all(_get_recorded_creator(STATEFUL_SETS, each) == mark.creator for each in above)
                 else ""
             )
-        if above and not _get_recorded_creator(pvc):
+        if above and not _get_recorded_creator(PVCS, pvc):
             # A PVC's name can match several StatefulSets. The PVC's creator is then known only if
             # all of those StatefulSets have the same creator.
             creators = {
-                _get_recorded_creator(each) if _is_not_older_than(pvc, each) else ""
+                _get_recorded_creator(STATEFUL_SETS, each) if _is_not_older_than(pvc, each) else ""
                 for each in above
             }
             return creators.pop() if len(creators) == 1 else ""
-        return await self._find_object_creator(pvc)
+        return await self._find_object_creator(PVCS, pvc)
 
 
 def trim_stateful_set(document: JsonObject) -> JsonObject:
@@ -118,8 +122,9 @@ def trim_stateful_set(document: JsonObject) -> JsonObject:
     return {**trim_to_ownership_fields(document), "spec": {"volumeClaimTemplates": names}}
 
 
-def _get_recorded_creator(document: JsonObject) -> str:
+def _get_recorded_creator(kind: GroupResource, document: JsonObject) -> str:
     return get_creator(
+        Target(kind.group, "", kind.resource, get_name(document), get_namespace(document)),
         get_string_map(document, "metadata", "labels"),
         get_string_map(document, "metadata", "annotations"),
     )

@@ -11,7 +11,12 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from countersign.api.data_owners import DATA_OWNERS
-from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON
+from countersign.api.names import (
+    ANNOTATION_CREATED_AS,
+    ANNOTATION_CREATED_BY,
+    LABEL_AGENT,
+    LABEL_PERSON,
+)
 from countersign.api.types import GroupResource, Losses, Target
 from countersign.kube.api import Api, ApiError
 from countersign.kube.document import (
@@ -45,6 +50,7 @@ _RELEVANT_METADATA_KEYS: Final = (
     LABEL_AGENT,
     LABEL_PERSON,
     ANNOTATION_CREATED_BY,
+    ANNOTATION_CREATED_AS,
 )
 
 

@@ -300,8 +300,7 @@ class ApiTargetReader:
             trim_stateful_set,
             timeout,
         )
-        inside: list[JsonObject] = []
-        owning: list[JsonObject] = []
+        contents: Mapping[GroupResource, Sequence[JsonObject]] = {}
         if target.kind == NAMESPACES:
             going = {get_name(claim) for claim in claims if not is_ephemeral_pvc(claim)}
             contents = await self._list_namespace_contents(
@@ -314,8 +313,8 @@ class ApiTargetReader:
                 return replace(
                     losses, creators=nobody, data_creators=nobody, examples=((NEVER_OWN, name),)
                 )
-            inside = [each for of_kind in contents.values() for each in of_kind]
-            owning = [each for kind in contents if kind in DATA_KINDS for each in contents[kind]]
+        inside = [(kind, each) for kind in contents for each in contents[kind]]
+        owning = [(kind, each) for kind, each in inside if kind in DATA_KINDS]
 
         async def read_volume(name: str) -> JsonObject | None:
             return await self.read_target(

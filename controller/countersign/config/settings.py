@@ -30,8 +30,9 @@ from pydantic_settings import (
     SettingsConfigDict,
 )
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.deletion_triggers import DeletionTrigger, Member
-from countersign.api.types import Profile
+from countersign.api.types import GroupResource, Profile
 from countersign.decision.passkeys import WebUiConfig
 from countersign.kube.durations import parse_duration
 from countersign.kube.errors import CountersignError
@@ -113,6 +114,18 @@ def _parse_namespace_owner_kinds(text: str) -> tuple[str, ...]:
             "give GROUP/KIND, such as capsule.clastix.io/Tenant, with commas between several"
         )
     return owners
+
+
+def _parse_custom_kinds(text: str) -> tuple[GroupResource, ...]:
+    kinds = []
+    for name in filter(None, map(str.strip, text.split(","))):
+        resource, _, group = name.partition(".")
+        if group in BUILT_IN_GROUPS or not re.fullmatch(r"[-a-z0-9]+(\.[-a-z0-9]+){2,}", name):
+            raise ValueError(
+                "give names of CRDs, such as kafkas.kafka.strimzi.io, with commas between several"
+            )
+        kinds.append(GroupResource(group, resource))
+    return tuple(kinds)
 
 
 class _TriggerRow(BaseModel):
@@ -258,6 +271,8 @@ class Settings(BaseSettings):
         tuple[DeletionTrigger, ...], PlainValidator(_parse_deletion_triggers)
     ] = ()
     """Further labels and annotations that make a tool delete or spare an object, as JSON."""
+    unlabelled_kinds: Annotated[tuple[GroupResource, ...], PlainValidator(_parse_custom_kinds)] = ()
+    """The custom kinds that get none of our labels and annotations, as names of CRDs."""
     profile: Annotated[Profile, PlainValidator(_parse_profile)] = Profile.STANDARD
     authorizer: _Switch = False
     """Whether the webhook answers the API server's SubjectAccessReviews."""

@@ -100,7 +100,9 @@ def _explain_why_requester_is_not_creator(
         list_creator_names(decision_inputs.who, decision_inputs.user.username),
         deletion.annotations,
     )
-    noted = get_creator(deletion.labels, notes) if deletion.kind in CREATOR_TRACKED_KINDS else ""
+    noted = ""
+    if deletion.kind in CREATOR_TRACKED_KINDS:
+        noted = get_creator(deletion.target, deletion.labels, notes)
     by = notes.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else noted
     if by not in own:
         return f"It was created by {by.removeprefix(PERSON_PREFIX)}." if by else ""

@@ -1,17 +1,20 @@
 """Determines which of our labels and annotations an object gets when somebody writes it.
 
-The labelling webhook applies these rules. The mutating admission policy (policies/metadata.py,
-label.py) has the same rules in CEL, and tests/policies/test_label_webhook.py compares the two.
+The labelling webhook applies these rules. The mutating admission policy (policies/desired_metadata.py)
+has the same rules in CEL, and tests/policies/test_label_webhook.py compares the two.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import (
     ALL_AGENTS,
+    ANNOTATION_CREATED_AS,
     ANNOTATION_CREATED_BY,
+    ANNOTATION_ENVIRONMENTS,
     LABEL_ACCOUNTS,
     LABEL_AGENT,
     LABEL_PERSON,
@@ -19,14 +22,32 @@ from countersign.api.names import (
     PERSON_PREFIX,
 )
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, DELETIONS, NAMESPACES, SECRETS
-from countersign.api.types import GroupResource, Protect, ProtectedEnvironment, ProtectFrom
+from countersign.api.types import GroupResource, Protect, ProtectedEnvironment, ProtectFrom, Target
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, is_machine_username
+from countersign.decision.own_work import is_creator_copied, render_created_as
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import Json, JsonObject, get_mapping, get_string_map
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_string_map,
+)
 
 FINALIZER_PROTECTED_KINDS: Final = [row.resource for row in DELETIONS if not row.runs]
 """Kinds whose finalizers agents may not remove."""
+
+REMOVABLE_KEYS: Final = {
+    "labels": (LABEL_AGENT,),
+    "annotations": (ANNOTATION_CREATED_BY, ANNOTATION_CREATED_AS),
+}
+"""An update that only removes these keys is no change, and does not get them back."""
+
+JOBS: Final = GroupResource("batch", "jobs")
+JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 
 # A label value has at most 63 characters, and ends with a letter or digit.
 _LABEL_VALUE: Final = re.compile(r".{0,62}[A-Za-z0-9]")
@@ -45,6 +66,15 @@ class LabellingContext:
     """The operator's username."""
     secrets: bool
     """Whether Secrets get the creator annotation."""
+    unlabelled_kinds: Collection[GroupResource] = ()
+    """The custom kinds that get none of our labels and annotations."""
+
+
+class _Creator(NamedTuple):
+    """The values of the annotations `created-by` and `created-as`; "" if one is absent."""
+
+    username: str
+    original: str
 
 
 def list_kinds_with_creator_annotation(*, secrets: bool) -> frozenset[GroupResource]:
@@ -88,31 +118,72 @@ def get_implicit_agent_name(user: UserInfo, cluster_state: Snapshot, own_namespa
 
 def build_label_patch(request: Request, labelling_context: LabellingContext) -> list[Json]:
     """The JSON patch that corrects our labels and annotations; empty if they are already correct."""
-    new, old = request.object or {}, request.old_object or {}
-    labels, old_labels = (get_string_map(each, "metadata", "labels") for each in (new, old))
-    is_namespace = request.kind == NAMESPACES
+    new = request.object or {}
     writer = _get_agent_label_value(request, labelling_context.agent)
     by_person = _is_human_creation_to_label(request, labelling_context)
-    creator = _compute_creator_annotation(
+    creator = _compute_creator(
         request, labelling_context, gets_creator_label=bool(writer) or by_person
     )
-    # The creator annotation is trusted only together with a Countersign label, so when an update
-    # removes the annotation, put back the old labels too.
-    restored = (
-        old_labels if not is_namespace and creator not in ("", _get_creator_annotation(new)) else {}
-    )
-    keeps_level = is_namespace and request.user.username != labelling_context.operator
-    wanted = {
-        LABEL_PROTECTED: (old_labels if keeps_level else labels).get(LABEL_PROTECTED, ""),
-        **{key: labels.get(key) or restored.get(key, "") for key in (LABEL_AGENT, LABEL_PERSON)},
-        **({LABEL_AGENT: writer} if writer else {}),
-        **({LABEL_PERSON: "person"} if by_person and not is_namespace else {}),
-    }
+    labels = _keep_labels(request, labelling_context, creator.username)
+    if writer and _may_set_agent_label(request, labelling_context):
+        labels |= {LABEL_AGENT: writer, **_list_default_job_labels(request)}
+    if by_person and request.kind != NAMESPACES:
+        labels[LABEL_PERSON] = "person"
+    annotations = {ANNOTATION_CREATED_BY: creator.username, ANNOTATION_CREATED_AS: creator.original}
+    if labelling_context.agent and request.kind == NAMESPACES:
+        stored = get_string_map(request.old_object, "metadata", "annotations")
+        annotations[ANNOTATION_ENVIRONMENTS] = stored.get(ANNOTATION_ENVIRONMENTS, "")
     return [
-        *_build_metadata_patch(new, "labels", wanted),
-        *_build_metadata_patch(new, "annotations", {ANNOTATION_CREATED_BY: creator}),
+        *_build_metadata_patch(new, "labels", labels),
+        *_build_metadata_patch(new, "annotations", annotations),
         *(_preserve_finalizers(request) if writer else ()),
     ]
+
+
+def _keep_labels(
+    request: Request, labelling_context: LabellingContext, creator: str
+) -> dict[str, str]:
+    """Our labels as the request has them, or as they are stored where it may not drop them."""
+    sent = get_string_map(request.object, "metadata", "labels")
+    stored = get_string_map(request.old_object, "metadata", "labels")
+    labels = {key: sent.get(key, "") for key in (LABEL_PROTECTED, LABEL_AGENT, LABEL_PERSON)}
+    if request.kind == NAMESPACES:
+        if request.user.username != labelling_context.operator:
+            labels[LABEL_PROTECTED] = stored.get(LABEL_PROTECTED, "")
+        return labels
+    # The creator annotation is trusted only together with one of the labels, so they are restored
+    # together. And an operator may have put a custom resource's labels into selectors.
+    restores_creator = creator not in ("", _read_creator(request.object).username)
+    if restores_creator or (request.group not in BUILT_IN_GROUPS and _is_from_file(request)):
+        labels |= {key: labels[key] or stored.get(key, "") for key in (LABEL_AGENT, LABEL_PERSON)}
+    return labels
+
+
+def _may_set_agent_label(request: Request, labelling_context: LabellingContext) -> bool:
+    """Whether adding or changing the label cannot make a selector miss its pods."""
+    creates = request.operation is Operation.CREATE
+    if request.kind in labelling_context.unlabelled_kinds:
+        return False
+    if request.group not in BUILT_IN_GROUPS and not creates:
+        return False
+    may_be_selected = _has_owner(request) or (request.resource == "pods" and not creates)
+    return not (may_be_selected and get_string(request.object, "metadata", "labels", LABEL_AGENT))
+
+
+def _list_default_job_labels(request: Request) -> dict[str, str]:
+    """The labels that a Job would lose by getting ours.
+
+    A Job without labels gets those of its pod template, including the ones that the API server
+    generates after admission (pkg/apis/batch/v1/defaults.go). Of those, only the name is known now.
+    """
+    name = get_name(request.object)
+    labels = get_string_map(request.object, "metadata", "labels")
+    template = get_string_map(request.object, "spec", "template", "metadata", "labels")
+    is_new_job = request.kind == JOBS and request.operation is Operation.CREATE
+    is_manual = get_mapping(request.object, "spec").get("manualSelector")
+    if is_new_job and name and labels == template and not is_manual:
+        return dict.fromkeys(JOB_NAME_LABELS, name)
+    return {}
 
 
 def _get_agent_label_value(request: Request, agent: str) -> str:
@@ -127,6 +198,7 @@ def _is_human_creation_to_label(request: Request, labelling_context: LabellingCo
         request.operation is not Operation.CREATE
         or labelling_context.agent
         or is_machine_username(request.user.username)
+        or request.kind in labelling_context.unlabelled_kinds
     ):
         return False
     if request.kind == NAMESPACES:
@@ -149,12 +221,13 @@ def _is_creator_recorded_for_kind(request: Request, labelling_context: Labelling
     )
 
 
-def _compute_creator_annotation(
+def _compute_creator(
     request: Request, labelling_context: LabellingContext, *, gets_creator_label: bool
-) -> str:
-    """The correct value of the `created-by` annotation; "" if it must be absent."""
+) -> _Creator:
+    """The correct values of the annotations `created-by` and `created-as`."""
     new, old = request.object or {}, request.old_object or {}
-    is_namespace, sent = request.kind == NAMESPACES, _get_creator_annotation(new)
+    is_namespace = request.kind == NAMESPACES
+    sent = _read_creator(new)
     has_label = gets_creator_label or _has_creator_label(new) or _has_creator_label(old)
     if not (
         is_namespace or (has_label and _is_creator_recorded_for_kind(request, labelling_context))
@@ -162,23 +235,65 @@ def _compute_creator_annotation(
         # Without a Countersign label, the creator annotation has no effect, so leave it as sent
         return sent
     requester = ("" if labelling_context.agent else PERSON_PREFIX) + request.user.username
-    if request.operation is Operation.CREATE:
-        is_true = (
-            bool(labelling_context.agent)
-            or gets_creator_label
-            or (not is_namespace and sent == requester)
-        )
-        return requester if is_true else ""
-    stored = _get_creator_annotation(old) if is_namespace or _has_creator_label(old) else ""
-    # Keep the creator annotation when its creator replaces the object from a file; such a request
-    # has no UID. Terraform edits the stored object instead, and may remove the annotation so that
-    # its plan stays empty.
-    from_own_file = "uid" not in get_mapping(new, "metadata") and stored == requester
-    return stored if is_namespace or sent or from_own_file else ""
+    if request.operation is Operation.UPDATE:
+        return _compute_creator_after_update(request, requester, labelling_context)
+    is_exempt = request.kind in labelling_context.unlabelled_kinds
+    if (labelling_context.agent or gets_creator_label) and not is_exempt:
+        if is_namespace:
+            return sent._replace(username=requester)
+        return _Creator(requester, render_created_as(_get_target(request)))
+    is_true = sent.username == requester and not (is_namespace or is_exempt)
+    if is_true or _is_copy(request, new):
+        return sent
+    return sent._replace(username="")
 
 
-def _get_creator_annotation(document: JsonObject) -> str:
-    return get_string_map(document, "metadata", "annotations").get(ANNOTATION_CREATED_BY, "")
+def _compute_creator_after_update(
+    request: Request, requester: str, labelling_context: LabellingContext
+) -> _Creator:
+    new, old = request.object or {}, request.old_object or {}
+    sent = _read_creator(new)
+    stored = _read_creator(old)
+    if request.kind == NAMESPACES:
+        return sent._replace(username=stored.username)
+    # If we corrected an operator's copy, the operator would write it again and again. An agent is
+    # an operator only of objects with an owner: otherwise it applies an exported manifest.
+    if _is_copy(request, new) and (
+        not labelling_context.agent or _has_owner(request) or sent == stored
+    ):
+        return sent
+    # Keep the creator annotation when its creator replaces the object from a file. Terraform edits
+    # the stored object instead, and may remove the annotation so that its plan stays empty.
+    stays = sent.username or (_is_from_file(request) and stored.username == requester)
+    if stays and stored.username and _has_creator_label(old) and not _is_copy(request, old):
+        return stored
+    return sent._replace(username="")
+
+
+def _read_creator(document: JsonObject | None) -> _Creator:
+    annotations = get_string_map(document, "metadata", "annotations")
+    return _Creator(
+        annotations.get(ANNOTATION_CREATED_BY, ""), annotations.get(ANNOTATION_CREATED_AS, "")
+    )
+
+
+def _get_target(request: Request) -> Target:
+    name = get_name(request.object)
+    return Target(request.group, request.version, request.resource, name, request.namespace)
+
+
+def _is_copy(request: Request, document: JsonObject) -> bool:
+    annotations = get_string_map(document, "metadata", "annotations")
+    return request.kind != NAMESPACES and is_creator_copied(_get_target(request), annotations)
+
+
+def _is_from_file(request: Request) -> bool:
+    """A manifest, as `kubectl replace` sends it, has no UID."""
+    return "uid" not in get_mapping(request.object, "metadata")
+
+
+def _has_owner(request: Request) -> bool:
+    return bool(get_list(request.object, "metadata", "ownerReferences"))
 
 
 def _has_creator_label(document: JsonObject) -> bool:
@@ -187,7 +302,7 @@ def _has_creator_label(document: JsonObject) -> bool:
 
 
 def _is_no_op_update(request: Request) -> bool:
-    """Whether an update changes nothing, apart from removing our label or annotation."""
+    """Whether an update changes nothing, apart from removing our label or annotations."""
     new, old = request.object or {}, request.old_object or {}
     now, before = get_mapping(new, "metadata"), get_mapping(old, "metadata")
     return (
@@ -195,15 +310,14 @@ def _is_no_op_update(request: Request) -> bool:
         and {**new, "metadata": None} == {**old, "metadata": None}
         and all(now.get(key) == before.get(key) for key in ("finalizers", "ownerReferences"))
         and all(
-            get_string_map(now, member)
-            in (stored := get_string_map(before, member), _omit_key(stored, ours))
-            for member, ours in (("labels", LABEL_AGENT), ("annotations", ANNOTATION_CREATED_BY))
+            _only_removes(get_string_map(before, member), get_string_map(now, member), ours)
+            for member, ours in REMOVABLE_KEYS.items()
         )
     )
 
 
-def _omit_key(mapping: Mapping[str, str], key: str) -> Mapping[str, str]:
-    return {each: value for each, value in mapping.items() if each != key}
+def _only_removes(old: Mapping[str, str], new: Mapping[str, str], keys: Sequence[str]) -> bool:
+    return new.items() <= old.items() and old.keys() - new.keys() <= set(keys)
 
 
 def _build_metadata_patch(

@@ -10,7 +10,13 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.data_owners import GITOPS_KINDS
-from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, LABEL_PERSON, PERSON_PREFIX
+from countersign.api.names import (
+    ANNOTATION_CREATED_AS,
+    ANNOTATION_CREATED_BY,
+    LABEL_AGENT,
+    LABEL_PERSON,
+    PERSON_PREFIX,
+)
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS
 from countersign.api.types import Losses, Protect, ProtectedEnvironment, Target
@@ -25,17 +31,28 @@ work.
 """
 
 
-def get_creator(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
+def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
     """Who created an object; "" if that is unknown.
 
     The API server validates the creator annotation only on objects with our agent or person label,
-    so it is ignored on others.
+    and not if it is a copy. So it is ignored on others.
     """
-    return (
-        annotations.get(ANNOTATION_CREATED_BY, "")
-        if any(label in labels for label in _LABELS)
-        else ""
-    )
+    if labels.keys().isdisjoint(_LABELS) or is_creator_copied(target, annotations):
+        return ""
+    return annotations.get(ANNOTATION_CREATED_BY, "")
+
+
+def render_created_as(target: Target) -> str:
+    """The value of the annotation `created-as`. It lacks a name that is not generated yet."""
+    return f"{target.kind}/{target.namespace}/{target.name}".removesuffix("/")
+
+
+def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
+    """Whether the creator annotation was written for another object, such as the custom resource
+    from which an operator has copied it. Earlier versions wrote no `created-as`.
+    """
+    original = annotations.get(ANNOTATION_CREATED_AS, "")
+    return bool(original) and not f"{render_created_as(target)}/".startswith(f"{original}/")
 
 
 def list_creator_names(actor: Actor, username: str) -> frozenset[str]:
@@ -77,7 +94,7 @@ def is_recently_created_by_requester(
     by = (
         deletion.annotations.get(ANNOTATION_CREATED_BY, "")
         if deletion.kind == NAMESPACES
-        else get_creator(deletion.labels, deletion.annotations)
+        else get_creator(deletion.target, deletion.labels, deletion.annotations)
     )
     # A PVC without a creator may come from a StatefulSet's controller. The live read finds who
     # created the StatefulSet.

@@ -7,9 +7,12 @@ are still wrong. It also writes the agent's name into the audit log, since delet
 exec` cannot carry a label. Writes to all other kinds match neither policy, since each matching
 policy slows a request down by a few percent.
 
-Our other admission objects select agents' writes by the label. So the API server denies a write
-that cannot be labelled. Where the mutating policy cannot be stored, a webhook takes its place
-(policies/label_webhook.py), and decision/labels.py has the same rules in Python.
+Our other admission objects select agents' writes of built-in kinds by the label. So the API server
+denies a write that cannot be labelled. Where the mutating policy cannot be stored, a webhook takes
+its place (policies/label_webhook.py), and decision/labels.py has the same rules in Python.
+
+A custom resource is labelled only at its creation, since operators copy its labels into selectors
+and pod templates. So nothing may select custom resources by the label.
 
 An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not
 show the label as a change.
@@ -19,7 +22,8 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Final
 
-from countersign.api.names import ANNOTATION_CREATED_BY, GROUP, LABEL_AGENT, LABEL_PERSON
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.names import GROUP, LABEL_AGENT, LABEL_PERSON
 from countersign.api.pod_kinds import POD_CREATING_KINDS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
@@ -31,6 +35,7 @@ from countersign.api.protected_kinds import (
 from countersign.api.types import AgentIdentity, GroupResource, ProtectedEnvironment
 from countersign.decision.labels import (
     FINALIZER_PROTECTED_KINDS,
+    REMOVABLE_KEYS,
     select_environments_tracking_human_creators,
 )
 from countersign.kube.cel import (
@@ -43,7 +48,7 @@ from countersign.kube.cel import (
     quote_string_list,
 )
 from countersign.kube.document import Json
-from countersign.policies import metadata
+from countersign.policies import desired_metadata, metadata, reserved_keys
 from countersign.policies.label_webhook import build_label_webhook_configuration
 from countersign.policies.matching import USERNAME
 from countersign.policies.objects import (
@@ -92,7 +97,10 @@ _CANNOT_CARRY_LABEL: Final = (
 def list_kinds_that_get_agent_label(
     cluster_config: ClusterConfig, environments: Iterable[ProtectedEnvironment]
 ) -> list[GroupResource]:
-    """The kinds whose objects get the label of the agent that writes them."""
+    """The kinds whose objects get the label of the agent that writes them.
+
+    It includes the exempted ones, since the agent rules apply to all of these kinds.
+    """
     listed = [kind for environment in environments for kind in environment.resources]
     owning = [
         *cluster_config.observed.kinds,
@@ -123,6 +131,7 @@ def build_label_policies(
         *metadata.build_shared_cel_variables(cluster_config),
     ]
     made = _build_validating_policy(cluster_config, agent, variables, known, kinds, environments)
+    made += reserved_keys.build_put_aside_policy(cluster_config, agent_shards)
     frame = build_match_constraints(
         *build_rules_for_kinds([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
     )
@@ -222,12 +231,15 @@ def _build_validating_policy(
             *tables,
             metadata.build_new_owner_references_variable(cluster_config),
         ],
-        "validations": metadata.build_label_and_annotation_validations(
-            cluster_config,
-            restrict_owner_references=metadata.are_namespace_owner_refs_restricted(
-                environments, agents=is_agent_cel != FALSE
+        "validations": [
+            *metadata.build_label_and_annotation_validations(
+                cluster_config,
+                restrict_owner_references=metadata.are_namespace_owner_refs_restricted(
+                    environments, agents=is_agent_cel != FALSE
+                ),
             ),
-        ),
+            *reserved_keys.build_reserved_key_validations(),
+        ],
         "auditAnnotations": [
             {"key": "agent", "valueExpression": 'variables.agents.join(", ")'},
             {
@@ -238,12 +250,14 @@ def _build_validating_policy(
     }
     if not cluster_config.mutating:
         return build_validating_policy(cluster_config, NAME, spec)
+    custom = [kind for kind in kinds if kind.group not in BUILT_IN_GROUPS]
+    unselected = [*always, *build_rules_for_kinds(custom, _WRITES)]
     unlabelled = build_match_constraints(
-        *always, ResourceRule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL
+        *unselected, ResourceRule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL
     )
     written = {
         **build_match_constraints(ResourceRule("*", ["*/*"], _WRITES)),
-        "excludeResourceRules": unlabelled["resourceRules"][: len(always)],
+        "excludeResourceRules": build_match_constraints(*unselected)["resourceRules"],
     }
     labelled = [
         {**written, "objectSelector": build_label_object_selector(cluster_config, label)}
@@ -292,13 +306,13 @@ def _build_mutating_policy(
         "matchConditions": [
             build_named_match_condition(
                 "an-agent-or-a-mark",
-                f"{is_agent_cel} || {metadata.build_metadata_may_need_fixing_cel(environments)}",
+                f"{is_agent_cel} || {desired_metadata.build_metadata_may_need_fixing_cel(cluster_config, environments)}",
             )
         ],
         "variables": [
             *variables,
             build_variable("writer", writer),
-            *metadata.build_desired_metadata_variables(cluster_config, environments),
+            *desired_metadata.build_desired_metadata_variables(cluster_config, environments),
         ],
         "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     }
@@ -327,7 +341,7 @@ def _build_metadata_patch_cel(metadata_field: str) -> str:
 def _build_no_op_update_cel() -> str:
     """CEL: whether an update changes nothing that a client can write.
 
-    It may remove our agent label and creator annotation, as Terraform's plans do.
+    It may remove our agent label and creator annotations, as Terraform's plans do.
     """
     return join_with_and(
         build_operation_in_cel("UPDATE"),
@@ -337,18 +351,17 @@ def _build_no_op_update_cel() -> str:
             f"object.metadata.?{each} == oldObject.metadata.?{each}"
             for each in ("finalizers", "ownerReferences")
         ),
-        *_build_unchanged_except_our_key_cel("labels", LABEL_AGENT),
-        *_build_unchanged_except_our_key_cel("annotations", ANNOTATION_CREATED_BY),
+        *(_build_only_removes_cel(member, keys) for member, keys in REMOVABLE_KEYS.items()),
     )
 
 
-def _build_unchanged_except_our_key_cel(metadata_field: str, our_key: str) -> tuple[str, str]:
+def _build_only_removes_cel(metadata_field: str, keys: Sequence[str]) -> str:
     old, new = (
         f"{tree}.metadata.?{metadata_field}.orValue({{}})" for tree in ("oldObject", "object")
     )
-    return (
+    return join_with_and(
         f"{new}.all(key, key in {old} && {old}[key] == {new}[key])",
-        f"{old}.all(key, key == {quote_string(our_key)} || key in {new})",
+        f"{old}.all(key, key in {quote_string_list(keys)} || key in {new})",
     )
 
 

@@ -1,9 +1,12 @@
-"""CEL for the labels and annotations that we put on users' objects: what each should be, and what
-is denied if it is not. policies/agent_label.py builds the policies from it.
+"""CEL for the labels and annotations that we put on users' objects, and what is denied if they are
+wrong. policies/desired_metadata.py corrects them, and policies/agent_label.py builds the policies.
 
-- The label `protected` on namespaces: our namespaceSelectors read it. - The annotation
-`created-by`: people and agents may delete their own recent work (decision/own_work.py). - The agent
-and person labels. Without one of them, `created-by` was never checked, and is ignored.
+- The label `protected` on namespaces: our namespaceSelectors read it.
+- The annotation `created-by`: people and agents may delete their own recent work
+  (decision/own_work.py).
+- The agent and person labels. Without one of them, `created-by` was never checked, and is ignored.
+- The annotation `created-as`. If it names another object, `created-by` is a copy, as operators make
+  them for their children. A copy is neither checked nor trusted, so it is never denied.
 
 Backups, manifests and controllers carry outdated values, or lack them. Nobody intends that, so the
 API server corrects them. It denies a request only if they are still wrong: after somebody's
@@ -14,7 +17,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import (
+    ANNOTATION_CREATED_AS,
     ANNOTATION_CREATED_BY,
     GROUP,
     LABEL_ACCOUNTS,
@@ -32,11 +37,8 @@ from countersign.decision.labels import (
 )
 from countersign.decision.labels import (
     requires_approval_from_humans,
-    select_environments_tracking_human_creators,
 )
 from countersign.kube.cel import (
-    FALSE,
-    TRUE,
     join_with_and,
     join_with_or,
     negate,
@@ -49,7 +51,6 @@ from countersign.policies.data_deletion import OWNERS, is_new_owner_reference
 from countersign.policies.matching import (
     USERNAME,
     build_created_by_annotation_cel,
-    build_environment_covers_namespace_cel,
     build_is_human_cel,
 )
 from countersign.policies.objects import (
@@ -72,13 +73,13 @@ class MetadataKey:
 
     @property
     def new_value(self) -> str:
-        return self._build_value_cel("object")
+        return self.build_value_cel("object")
 
     @property
     def old_value(self) -> str:
-        return self._build_value_cel("oldObject")
+        return self.build_value_cel("oldObject")
 
-    def _build_value_cel(self, object_variable: str) -> str:
+    def build_value_cel(self, object_variable: str) -> str:
         return f'({object_variable} == null ? "" : {object_variable}.metadata.?{self.member}[{quote_string(self.key)}].orValue(""))'
 
 
@@ -86,13 +87,18 @@ LEVEL: Final = MetadataKey("labels", LABEL_PROTECTED)
 AGENT: Final = MetadataKey("labels", LABEL_AGENT)
 PERSON: Final = MetadataKey("labels", LABEL_PERSON)
 CREATOR: Final = MetadataKey("annotations", ANNOTATION_CREATED_BY)
+ORIGINAL: Final = MetadataKey("annotations", ANNOTATION_CREATED_AS)
 _ACCOUNTS: Final = MetadataKey("labels", LABEL_ACCOUNTS)
 
 IS_NAMESPACE: Final = 'request.resource.resource == "namespaces" && request.resource.group == ""'
-_CREATES: Final = 'request.operation == "CREATE"'
-# How many characters environments may add to an expression. Above this limit, people's objects
-# get the creator annotation in every namespace.
-_MAX_EXPRESSION_LENGTH: Final = 16_000
+IS_CUSTOM: Final = f"!(request.resource.group in {quote_string_list(BUILT_IN_GROUPS)})"
+CREATES: Final = 'request.operation == "CREATE"'
+IS_FROM_FILE: Final = "!has(object.metadata.uid)"
+"""A manifest, as `kubectl replace` sends it, has no UID."""
+REPLACES_CUSTOM_RESOURCE: Final = f"{IS_FROM_FILE} && {IS_CUSTOM}"
+_KIND: Final = (
+    'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)'
+)
 _OWNER_DENIED_MESSAGE: Final = (
     "Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without approval. "
     "Remove metadata.ownerReferences."
@@ -110,109 +116,70 @@ def list_kinds_with_creator_annotation(cluster_config: ClusterConfig) -> frozens
     return list_kinds_with_creator(secrets=cluster_config.history_omits_secrets)
 
 
+def build_created_as_cel(object_variable: str) -> str:
+    """CEL for `render_created_as` (decision/own_work.py)."""
+    name = f'{object_variable}.metadata.?name.orValue("")'
+    return f'{_KIND} + "/" + request.?namespace.orValue("") + ({name} == "" ? "" : "/" + {name})'
+
+
+def build_is_copy_cel(object_variable: str) -> str:
+    """CEL for `is_creator_copied` (decision/own_work.py). On a namespace, nothing is a copy."""
+    original = ORIGINAL.build_value_cel(object_variable)
+    return join_with_and(
+        f'{original} != ""',
+        negate(IS_NAMESPACE),
+        f'!({build_created_as_cel(object_variable)} + "/").startsWith({original} + "/")',
+    )
+
+
+def _build_sent_creator_cel() -> str:
+    """CEL: the creator that the request names, unless it is a copy."""
+    return f'({build_is_copy_cel("object")} ? "" : {CREATOR.new_value})'
+
+
+def _build_stored_creator_cel() -> str:
+    """CEL: the creator of the stored object, if it can be trusted."""
+    is_checked = join_with_and(
+        _build_has_countersign_label_cel("oldObject"), negate(build_is_copy_cel("oldObject"))
+    )
+    return f'({join_with_or(IS_NAMESPACE, is_checked)} ? {CREATOR.old_value} : "")'
+
+
+def _build_is_labelled_cel() -> str:
+    return join_with_or(*map(_build_has_countersign_label_cel, ("object", "oldObject")))
+
+
 def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
     """The CEL variables that the mutating and the validating policy share. They depend on the
     variable `agent`.
     """
-    before = f'variables.isNamespace || variables.wasLabelled ? {CREATOR.old_value} : ""'
+    noted = {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
+    exempt = quote_string_list(map(str, cluster_config.unlabelled_kinds))
     return [
         build_variable("isNamespace", IS_NAMESPACE),
-        build_variable(
-            "isNoted",
-            build_resource_in_cel(
-                sorted(
-                    {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
-                )
-            ),
-        ),
-        build_variable("wasLabelled", _build_has_countersign_label_cel("oldObject")),
-        build_variable(
-            "isLabelled", f"variables.wasLabelled || {_build_has_countersign_label_cel('object')}"
-        ),
+        build_variable("isNoted", build_resource_in_cel(sorted(noted))),
+        build_variable("isExempt", f"{_KIND} in {exempt}"),
+        build_variable("isLabelled", _build_is_labelled_cel()),
         build_variable("asker", build_created_by_annotation_cel()),
-        build_variable("sent", CREATOR.new_value),
-        build_variable("noted", before),
+        build_variable("sent", _build_sent_creator_cel()),
+        build_variable("noted", _build_stored_creator_cel()),
     ]
-
-
-def build_metadata_may_need_fixing_cel(environments: Sequence[ProtectedEnvironment]) -> str:
-    """CEL: whether our labels and annotations may need correcting, even if the requester is not an
-    agent.
-    """
-    differs = " != ".join(
-        f"{tree}.metadata.?annotations[{quote_string(CREATOR.key)}]"
-        for tree in ("object", "oldObject")
-    )
-    is_noted = f"object.metadata.?annotations[{quote_string(CREATOR.key)}].hasValue()"
-    return f"{IS_NAMESPACE} || ({_CREATES} ? {join_with_or(is_noted, build_is_human_cel()) if select_environments_tracking_human_creators(environments) else is_noted} : {differs})"
 
 
 def build_changes_our_metadata_cel(cluster_config: ClusterConfig) -> str:
-    """CEL: whether a write changes a label or annotation that `build_label_and_annotation_validations` checks."""
-    creator_changes = f"{CREATOR.new_value} != {CREATOR.old_value}"
-    level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(cluster_config.operator_username)}"
-    labelled = join_with_or(
-        _build_has_countersign_label_cel("object"), _build_has_countersign_label_cel("oldObject")
-    )
-    return f"({IS_NAMESPACE} ? {join_with_or(creator_changes, level_changes)} : {join_with_and(creator_changes, labelled)})"
-
-
-def build_desired_metadata_variables(
-    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
-) -> list[Json]:
-    """Build CEL variables, of which the last are `labels` and `annotations`: the value that each of
-    our keys should have, or "" if it should be absent.
-
-    They depend on the variable `writer`: the label value for the agent that changes the object, or
-    "".
+    """CEL: whether a write by anybody may need correcting, since it changes the creator or the
+    label `protected`, or replaces a custom resource that has our labels.
     """
-    is_covered = join_with_or(
-        *(
-            build_environment_covers_namespace_cel(each, "namespaceObject")
-            for each in select_environments_tracking_human_creators(environments)
-        )
+    creator_changes = f"{_build_sent_creator_cel()} != {_build_stored_creator_cel()}"
+    level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(cluster_config.operator_username)}"
+    drops_label = join_with_and(
+        REPLACES_CUSTOM_RESOURCE,
+        join_with_or(
+            *(f'{each.new_value} == "" && {each.old_value} != ""' for each in (AGENT, PERSON))
+        ),
     )
-    in_covered_namespace = f"variables.isNoted && namespaceObject != null && ({is_covered if len(is_covered) <= _MAX_EXPRESSION_LENGTH else TRUE})"
-    anywhere = TRUE if any(map(requires_approval_from_humans, environments)) else FALSE
-    by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
-    # Keep the creator annotation when its creator sends a manifest, which has no UID. Terraform
-    # sends the stored object with its UID instead, and may remove the annotation, so that its next
-    # plan shows no changes.
-    stays = 'variables.isNamespace || variables.sent != "" || !has(object.metadata.uid) && variables.noted == variables.asker'
-    new = 'variables.agent || variables.person || !variables.isNamespace && variables.sent == variables.asker ? variables.asker : ""'
-    checked = 'variables.isNamespace || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled)'
-    labels = {
-        LEVEL: f"variables.isNamespace && !({by_operator}) ? {LEVEL.old_value} : {LEVEL.new_value}",
-        AGENT: f'variables.writer != "" ? variables.writer : {_build_label_value_or_previous_cel(AGENT)}',
-        PERSON: f'variables.person && !variables.isNamespace ? "person" : {_build_label_value_or_previous_cel(PERSON)}',
-    }
-    return [
-        build_variable(
-            "person",
-            f"{_CREATES} && !variables.agent && {build_is_human_cel()} && (variables.isNamespace ? {anywhere} : {in_covered_namespace})",
-        ),
-        build_variable(
-            "note",
-            f'!({checked}) ? variables.sent : {_CREATES} ? ({new}) : {stays} ? variables.noted : ""',
-        ),
-        build_variable(
-            "restores",
-            '!variables.isNamespace && variables.note != "" && variables.note != variables.sent',
-        ),
-        build_variable(
-            "labels",
-            "{"
-            + ", ".join(
-                f"{quote_string(mark.key)}: string({value})" for mark, value in labels.items()
-            )
-            + "}",
-        ),
-        build_variable("annotations", f"{{{quote_string(CREATOR.key)}: string(variables.note)}}"),
-    ]
-
-
-def _build_label_value_or_previous_cel(label: MetadataKey) -> str:
-    return f'variables.restores && {label.new_value} == "" ? {label.old_value} : {label.new_value}'
+    other = join_with_and(_build_is_labelled_cel(), join_with_or(creator_changes, drops_label))
+    return f"({IS_NAMESPACE} ? {join_with_or(creator_changes, level_changes)} : {other})"
 
 
 def are_namespace_owner_refs_restricted(
@@ -238,7 +205,7 @@ def build_new_owner_references_variable(cluster_config: ClusterConfig) -> Json:
     kind = 'new.apiVersion + "/" + new.kind'
     listed = join_with_or(
         join_with_and(
-            _CREATES, f"{kind} in {quote_string_list(cluster_config.new_namespace_owners)}"
+            CREATES, f"{kind} in {quote_string_list(cluster_config.new_namespace_owners)}"
         ),
         f"{kind} in {quote_string_list(cluster_config.owners)}",
     )
@@ -287,7 +254,7 @@ def build_label_and_annotation_validations(
         is_asker = join_with_or(
             is_asker, join_with_and(f"variables.sent == {USERNAME}", negate(build_is_human_cel()))
         )
-    own = f"{_CREATES} && ({is_asker})"
+    own = f"{CREATES} && !variables.isExempt && ({is_asker})"
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
         if cluster_config.mutating

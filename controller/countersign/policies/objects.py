@@ -89,7 +89,7 @@ class ClusterConfig:
     mutating: bool
     """Whether the API server has stored our MutatingAdmissionPolicy (Kubernetes 1.36).
 
-    Only then does every write by an agent carry the agent label. Otherwise a webhook that fails
+    Only then do an agent's changes of built-in kinds all carry the agent label. Otherwise a webhook that fails
     open sets the labels (policies/label_webhook.py), and nothing may select by them.
     """
     owners: tuple[str, ...] = ()
@@ -117,6 +117,8 @@ class ClusterConfig:
     """Whether the history leaves the contents of Secrets out."""
     deletion_triggers: tuple[DeletionTrigger, ...] = ()
     """The rows that administrators have added to api/deletion_triggers.py."""
+    unlabelled_kinds: tuple[GroupResource, ...] = ()
+    """The custom kinds that get none of our labels and annotations."""
 
     @property
     def operator_username(self) -> str:

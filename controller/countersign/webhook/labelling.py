@@ -2,11 +2,12 @@
 (policies/label_webhook.py). It never denies a request.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from http import HTTPStatus
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.types import GroupResource
 from countersign.cache.views import CachedState
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent
 from countersign.decision.labels import (
@@ -34,8 +35,8 @@ _READ_TIMEOUT: Final = 2.0
 
 
 class Labeller:
-    """`secrets` says whether Secrets get the created-by annotation. `observe` is called with each
-    request.
+    """`secrets` says whether Secrets get the created-by annotation, and `unlabelled_kinds` get
+    none of our keys. `observe` is called with each request.
     """
 
     def __init__(
@@ -45,12 +46,14 @@ class Labeller:
         *,
         namespace: str,
         secrets: bool,
+        unlabelled_kinds: Collection[GroupResource],
         observe: Callable[[Request], None],
     ) -> None:
         self._api = api
         self._state = state
         self._namespace = namespace
         self._secrets = secrets
+        self._unlabelled_kinds = unlabelled_kinds
         self._observe = observe
 
     async def handle_admission_review(self, body: bytes) -> HttpReply:
@@ -82,6 +85,7 @@ class Labeller:
             namespace_labels=labels,
             operator=f"{SERVICE_ACCOUNT_PREFIX}{self._namespace}:{OWNER_CLUSTER_ROLE}",
             secrets=self._secrets,
+            unlabelled_kinds=self._unlabelled_kinds,
         )
         return HttpReply(
             HTTPStatus.OK, encode_patch_response(request.uid, build_label_patch(request, given))

@@ -47,6 +47,7 @@ from countersign.kube.times import render_time
 from countersign.operator.change_request.labels import (
     LabelHistory,
     describe_label_changes,
+    describe_last_writer,
     select_labels_to_show_reviewers,
 )
 from countersign.operator.change_request.usage import (
@@ -261,14 +262,13 @@ class ImpactAnalyzer:
             if each is not None:
                 homes.setdefault(home, []).append(get_uid(each))
         try:
-            writes = [
-                write
-                for home, uids in homes.items()
-                for write in await self._label_history(home, uids)
-            ]
+            updates = [await self._label_history(home, uids) for home, uids in homes.items()]
         except CountersignError as error:
             _log.warning("reading the label history of %s failed: %s", target.name, error)
             return found
+        for each in updates:
+            found |= describe_last_writer(target, live_object or {}, each.last_agents)
+        writes = [write for each in updates for write in each.labels]
         return {**found, "labelChanges": describe_label_changes(writes, live_object, namespace)}
 
     async def _list_object_names_in_namespace(
@@ -418,7 +418,7 @@ def _read_creation_details(target: Target, live_object: JsonObject) -> Json:
     creator = (
         annotations.get(ANNOTATION_CREATED_BY, "")
         if target.kind == NAMESPACES
-        else get_creator(labels, annotations)
+        else get_creator(target, labels, annotations)
         if target.kind in CREATOR_TRACKED_KINDS
         else ""
     )

@@ -4,12 +4,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple, Protocol
 
-from countersign.kube.document import Json, JsonObject, get_string_map, get_uid
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.types import Target
+from countersign.kube.document import Json, JsonObject, get_list, get_string_map, get_uid
 from countersign.kube.times import render_time
 from countersign.presentation.production import is_production_label, select_user_labels
 
 MAX_LABELS: Final = 16
 MAX_LABEL_CHANGES: Final = 8
+_MAX_AGENT_LENGTH: Final = 63
 
 
 class LabelWrite(NamedTuple):
@@ -23,9 +26,16 @@ class LabelWrite(NamedTuple):
     """The value before the update; None if the label was absent."""
 
 
+class AgentUpdates(NamedTuple):
+    labels: Sequence[LabelWrite]
+    """Oldest first."""
+    last_agents: Mapping[str, str]
+    """By UID, the agent that last updated any field of the object."""
+
+
 class LabelHistory(Protocol):
-    async def __call__(self, namespace: str, uids: Sequence[str]) -> Sequence[LabelWrite]:
-        """The recorded updates of these objects' labels by agents, oldest first.
+    async def __call__(self, namespace: str, uids: Sequence[str]) -> AgentUpdates:
+        """The recorded updates of these objects by agents.
 
         `namespace`: the one that the objects are in, or are. Raises CountersignError.
         """
@@ -36,6 +46,18 @@ def select_labels_to_show_reviewers(document: JsonObject) -> dict[str, str]:
     labels = select_user_labels(get_string_map(document, "metadata", "labels"))
     ordered = sorted(labels.items(), key=lambda label: (not is_production_label(*label), label))
     return dict(ordered[:MAX_LABELS])
+
+
+def describe_last_writer(target: Target, live: JsonObject, last_agents: Mapping[str, str]) -> Json:
+    """The field `modifiedBy`, if the history knows it better than the agent label.
+
+    An update does not change that label on a custom resource, or on an object with an owner.
+    """
+    agent = last_agents.get(get_uid(live))
+    has_owner = get_list(live, "metadata", "ownerReferences")
+    if agent and (target.group not in BUILT_IN_GROUPS or has_owner):
+        return {"modifiedBy": agent[:_MAX_AGENT_LENGTH]}
+    return {}
 
 
 def describe_label_changes(

@@ -15,7 +15,13 @@ from typing import Final
 from countersign.agent_rules.match_conditions import compile_agent_rules_to_admission_config
 from countersign.api.data_owners import NAMESPACE_OWNER_KINDS, ObservedOwners
 from countersign.api.deletion_triggers import DeletionTrigger
-from countersign.api.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
+from countersign.api.types import (
+    AgentIdentity,
+    GroupResource,
+    Profile,
+    ProtectedEnvironment,
+    Reviewer,
+)
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import get_list, get_string
 from countersign.operator.protection.apply import AdmissionObjectWriter
@@ -113,6 +119,7 @@ class AdmissionCompiler:
         split_webhooks: bool = False,
         unkept_secrets: bool = False,
         deletion_triggers: tuple[DeletionTrigger, ...] = (),
+        unlabelled_kinds: tuple[GroupResource, ...] = (),
         observed: Callable[[], ObservedOwners] = ObservedOwners,
     ) -> None:
         self._api = api
@@ -127,6 +134,7 @@ class AdmissionCompiler:
         self._split_webhooks = split_webhooks
         self._unkept_secrets = unkept_secrets
         self._deletion_triggers = deletion_triggers
+        self._unlabelled_kinds = unlabelled_kinds
         self._observed = observed
         self._label_policy = LabelPolicyWriter(writer, clock)
         # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
@@ -175,6 +183,7 @@ class AdmissionCompiler:
             split_webhooks=self._split_webhooks,
             history_omits_secrets=self._unkept_secrets,
             deletion_triggers=self._deletion_triggers,
+            unlabelled_kinds=self._unlabelled_kinds,
             observed=self._observed(),
             older_webhooks=older,
             may_hibernate=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),

@@ -186,7 +186,8 @@ class FollowUpDenier:
         """
         if (
             change.kind in CREATOR_TRACKED_KINDS
-            and get_creator(change.labels, change.annotations) == request.user.username
+            and get_creator(change.target, change.labels, change.annotations)
+            == request.user.username
         ):
             return True
         uids = [change.target.uid]

@@ -14,7 +14,7 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
 from countersign.kube.document import JsonObject, get_list, get_string
-from countersign.operator.change_request.labels import LabelWrite
+from countersign.operator.change_request.labels import AgentUpdates, LabelWrite
 
 MAX_BODIES: Final = 50
 """For one change request. Further updates are reported as unread, so a flood hides nothing."""
@@ -27,7 +27,7 @@ class RecordedLabelWrites:
         self._api = api
         self._path = f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
 
-    async def __call__(self, namespace: str, uids: Sequence[str]) -> Sequence[LabelWrite]:
+    async def __call__(self, namespace: str, uids: Sequence[str]) -> AgentUpdates:
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self._path, query=query, accept=METADATA_ONLY)
         entries = sorted(
@@ -49,7 +49,7 @@ class RecordedLabelWrites:
                 for field in get_list(body, "fields")
                 if field["path"][:-1] == ["metadata", "labels"]
             ]
-        return writes
+        return AgentUpdates(writes, {entry.uid: entry.author for entry in entries})
 
     async def _read_history_entry_body(self, entry: HistoryEntry) -> JsonObject | None:
         """None if it is gone, or in a Secret, which the operator may not read."""
