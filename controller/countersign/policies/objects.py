@@ -109,6 +109,11 @@ class ClusterConfig:
     """Namespaces whose ServiceAccounts are all agents (policies/shards.py)."""
     older_webhooks: bool = False
     """Whether a webhook pod of an older version, without the agent rules, may still answer."""
+    older_selectors: bool = False
+    """Whether an older version's webhook entries still select custom resources by the agent label.
+
+    Until they are replaced, every change by an agent must get that label.
+    """
     may_hibernate: bool = False
     """Whether Gardener runs the cluster, and may hibernate it."""
     split_webhooks: bool = False

@@ -27,6 +27,7 @@ from countersign.kube.document import get_list, get_string
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.label_policy import LabelPolicyWriter
 from countersign.operator.protection.versions import (
+    are_custom_resources_selected_by_label,
     has_outdated_webhook_pods,
     is_webhook_configuration_outdated,
 )
@@ -136,6 +137,7 @@ class AdmissionCompiler:
         self._deletion_triggers = deletion_triggers
         self._unlabelled_kinds = unlabelled_kinds
         self._observed = observed
+        self._older_selectors = True  # until the stored webhook configuration shows otherwise
         self._label_policy = LabelPolicyWriter(writer, clock)
         # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
         # the API server rejects that policy, each reconcile needs both variants.
@@ -167,6 +169,8 @@ class AdmissionCompiler:
             has_outdated_webhook_pods(self._api, self._namespace),
             self._api.get("/api/v1/namespaces/kube-system"),
         )
+        if self._older_selectors:
+            self._older_selectors = await are_custom_resources_selected_by_label(self._api)
         cluster_config = ClusterConfig(
             owner,
             self._namespace,
@@ -186,6 +190,7 @@ class AdmissionCompiler:
             unlabelled_kinds=self._unlabelled_kinds,
             observed=self._observed(),
             older_webhooks=older,
+            older_selectors=self._older_selectors,
             may_hibernate=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),
             # Never treat a kube-* namespace or our own as a namespace for agents, whatever label
             # somebody sets.

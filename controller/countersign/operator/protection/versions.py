@@ -1,10 +1,11 @@
-"""Detects whether an older version without the agent rules is still running, or is being rolled
-back to (docs/upgrade.md).
+"""Detects whether an older version's webhook pods or webhook configuration are still in use, or are
+being rolled back to (docs/upgrade.md).
 """
 
 from contextlib import suppress
 
-from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS, LABEL_AGENT
 from countersign.kube.api import Api, NotFoundError
 from countersign.kube.document import get_list, get_mapping, get_string
 from countersign.policies.objects import CONFIGURATION, WEBHOOK_SERVICE, get_collection_path
@@ -38,6 +39,25 @@ async def has_outdated_webhook_pods(api: Api, namespace: str) -> bool:
         for each in (get_mapping(deployment, "spec", "template"), *running)
     )
     return any(AGENT_RULES_PATH not in paths.split(",") for paths in answered)
+
+
+async def are_custom_resources_selected_by_label(api: Api) -> bool:
+    """Whether the stored webhook configuration sees only those custom resources that have the agent
+    label. Raises ApiError.
+    """
+    try:
+        stored = await api.get(
+            f"{get_collection_path('ValidatingWebhookConfiguration')}/{CONFIGURATION}"
+        )
+    except NotFoundError:
+        return False
+    return any(
+        group not in BUILT_IN_GROUPS
+        for hook in get_list(stored, "webhooks")
+        if LABEL_AGENT in str(hook.get("objectSelector"))
+        for rule in get_list(hook, "rules")
+        for group in get_list(rule, "apiGroups")
+    )
 
 
 async def is_webhook_configuration_outdated(api: Api) -> bool:
