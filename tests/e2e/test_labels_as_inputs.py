@@ -83,12 +83,13 @@ def create_by_dry_run(cluster, user, kind, namespace, body):
     if served["namespaced"]:
         root += f"/namespaces/{namespace}"
     stored = cluster.api_as(user).create(f"{root}/{plural}", body, dryRun="All")
-    assert (AGENT in stored["metadata"].get("labels", {})) == (user == "kiro")
+    assert (AGENT in stored["metadata"].get("labels", {})) == (user == "rogue")
     stored = json.loads(json.dumps(stored).replace(stored["metadata"]["uid"], "UID"))
     for member in ("labels", "annotations"):
         keys = stored["metadata"].get(member, {})
         stored["metadata"][member] = {key: keys[key] for key in keys if OURS not in key}
-    del stored["metadata"]["creationTimestamp"], stored["metadata"]["managedFields"]
+    for field in ("creationTimestamp", "managedFields"):
+        stored["metadata"].pop(field, None)
     return stored
 
 
@@ -104,7 +105,7 @@ def test_agents_object_equals_a_persons_apart_from_our_keys(cluster, shop, kind,
     for sample in SAMPLES[kind]:
         name = sample.get("metadata", {}).get("name", "sample")
         body = {**sample, "metadata": {"name": name, "labels": labels}}
-        agents = create_by_dry_run(cluster, "kiro", kind, shop, body)
+        agents = create_by_dry_run(cluster, "rogue", kind, shop, body)
         persons = create_by_dry_run(cluster, "alice", kind, shop, body)
         if kind == "jobs.batch" and not labels:  # The UID does not exist yet during admission.
             for key in ("controller-uid", "batch.kubernetes.io/controller-uid"):
@@ -116,6 +117,12 @@ def test_agents_object_equals_a_persons_apart_from_our_keys(cluster, shop, kind,
 def queues(cluster, shop):
     """The collection of a custom kind that holds data."""
     collection = f"/apis/{GROUP}/v1/namespaces/{shop}/queues"
+    rule = {"apiGroups": [GROUP], "resources": ["queues"], "verbs": ["*"]}
+    cluster.api.create(path("roles", namespace=shop), manifest("Role", "queues", rules=[rule]))
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "queues"}
+    kiro = {"kind": "ServiceAccount", "name": "kiro", "namespace": "agents"}
+    binding = manifest("RoleBinding", "queues", roleRef=role, subjects=[kiro])
+    cluster.api.create(path("rolebindings", namespace=shop), binding)
     probe = build_queue()
     with cluster.api.kept(path("customresourcedefinitions"), build_crd("Queue", GROUP)):
         waiting.until(
