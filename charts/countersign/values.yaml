@@ -99,6 +99,8 @@ staleAfter: 60s
 namespaceOwners: []
 # Further labels and annotations that make a tool delete or spare an object, such as {tool: reaper, annotation: example.com/expires, deletes: ["*"]}. An agent needs approval to change them on other people's data.
 deletionTriggers: []
+# Custom kinds that get none of Countersign's labels and annotations, as names of CRDs such as kafkas.kafka.strimzi.io. They stay protected, and are never own work.
+unlabelledKinds: []
 # The level of the diagnostic log on stderr.
 logLevel: info
 

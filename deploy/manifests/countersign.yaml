@@ -1295,6 +1295,8 @@ spec:
           value: ""
         - name: COUNTERSIGN_DELETION_TRIGGERS
           value: "[]"
+        - name: COUNTERSIGN_UNLABELLED_KINDS
+          value: ""
         - name: COUNTERSIGN_PROFILE
           value: "standard"
         - name: COUNTERSIGN_AUTHORIZER
@@ -1468,6 +1470,8 @@ spec:
           value: ""
         - name: COUNTERSIGN_DELETION_TRIGGERS
           value: "[]"
+        - name: COUNTERSIGN_UNLABELLED_KINDS
+          value: ""
         - name: COUNTERSIGN_PROFILE
           value: "standard"
         - name: COUNTERSIGN_AUTHORIZER

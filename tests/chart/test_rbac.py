@@ -267,7 +267,6 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
         "last-reviewers",
         "makers",
         "marks",
-        "protected-metadata",
     )
     held = {
         grant

@@ -76,7 +76,11 @@ _POLICIES = {
         ),
         "label": (
             "Always",
-            "Denies forged labels and annotations, and `ownerReferences` on namespaces and on Countersign's objects.",
+            "Denies forged labels and annotations, internal ones from agents, and `ownerReferences` on namespaces and on Countersign's objects.",
+        ),
+        "protected-metadata": (
+            "With agents",
+            "Denies agents the [internal label](labels.md#what-agents-may-set) `put-aside`, on objects of every kind.",
         ),
         "kept": (
             "Always",

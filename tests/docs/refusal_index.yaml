@@ -95,6 +95,7 @@ Owners, labels and annotations of a namespace:
 - Only Countersign writes the label kube-countersign.dev/protected
 - Only Countersign writes the annotation kube-countersign.dev/created-by
 - Agents may not set the label kube-countersign.dev/accounts
+- Agents may not set Countersign's internal labels and annotations
 Objects that Countersign's operator manages:
 - … managed by Countersign's operator
 - The webhook configuration countersign differs from what Countersign's operator wrote

@@ -148,6 +148,8 @@ spec:
           value: {{ join "," $root.Values.namespaceOwners | quote }}
         - name: COUNTERSIGN_DELETION_TRIGGERS
           value: {{ $root.Values.deletionTriggers | default list | toJson | quote }}
+        - name: COUNTERSIGN_UNLABELLED_KINDS
+          value: {{ $root.Values.unlabelledKinds | default list | join "," | quote }}
         - name: COUNTERSIGN_PROFILE
           value: {{ $root.Values.profile | quote }}
         - name: COUNTERSIGN_AUTHORIZER
