@@ -1296,6 +1296,8 @@ spec:
           value: ""
         - name: COUNTERSIGN_DELETION_TRIGGERS
           value: "[]"
+        - name: COUNTERSIGN_UNLABELLED_KINDS
+          value: ""
         - name: COUNTERSIGN_PROFILE
           value: "hardened"
         - name: COUNTERSIGN_AUTHORIZER
@@ -1469,6 +1471,8 @@ spec:
           value: ""
         - name: COUNTERSIGN_DELETION_TRIGGERS
           value: "[]"
+        - name: COUNTERSIGN_UNLABELLED_KINDS
+          value: ""
         - name: COUNTERSIGN_PROFILE
           value: "hardened"
         - name: COUNTERSIGN_AUTHORIZER

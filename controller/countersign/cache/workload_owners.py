@@ -11,7 +11,7 @@ from countersign.api.types import GroupResource, OwnedWorkload, Target
 from countersign.cache.owners import OwnerResolver
 from countersign.decision.own_work import get_creator
 from countersign.kube.api import Api
-from countersign.kube.document import JsonObject, get_name, get_string, get_string_map
+from countersign.kube.document import JsonObject, get_name, get_namespace, get_string, get_string_map
 from countersign.kube.errors import CannotDecideError
 
 ReadTarget: TypeAlias = Callable[[Target], Awaitable[JsonObject | None]]
@@ -53,10 +53,11 @@ def _parse_workload(kind: GroupResource, document: JsonObject) -> OwnedWorkload:
     labels = get_string_map(document, "metadata", "labels")
     annotations = get_string_map(document, "metadata", "annotations")
     created = get_string(document, "metadata", "creationTimestamp")
+    target = Target(kind.group, "", kind.resource, get_name(document), get_namespace(document))
     return OwnedWorkload(
         kind=kind,
-        namespace=get_string(document, "metadata", "namespace"),
-        name=get_name(document),
-        creator=get_creator(labels, annotations),
+        namespace=target.namespace,
+        name=target.name,
+        creator=get_creator(target, labels, annotations),
         created=datetime.fromisoformat(created) if created else None,
     )

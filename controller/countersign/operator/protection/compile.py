@@ -15,12 +15,19 @@ from typing import Final
 from countersign.agent_rules.match_conditions import compile_agent_rules_to_admission_config
 from countersign.api.data_owners import NAMESPACE_OWNER_KINDS, ObservedOwners
 from countersign.api.deletion_triggers import DeletionTrigger
-from countersign.api.types import AgentIdentity, Profile, ProtectedEnvironment, Reviewer
+from countersign.api.types import (
+    AgentIdentity,
+    GroupResource,
+    Profile,
+    ProtectedEnvironment,
+    Reviewer,
+)
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import get_list, get_string
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.label_policy import LabelPolicyWriter
 from countersign.operator.protection.versions import (
+    are_custom_resources_selected_by_label,
     has_outdated_webhook_pods,
     is_webhook_configuration_outdated,
 )
@@ -113,6 +120,7 @@ class AdmissionCompiler:
         split_webhooks: bool = False,
         unkept_secrets: bool = False,
         deletion_triggers: tuple[DeletionTrigger, ...] = (),
+        unlabelled_kinds: tuple[GroupResource, ...] = (),
         observed: Callable[[], ObservedOwners] = ObservedOwners,
     ) -> None:
         self._api = api
@@ -127,7 +135,9 @@ class AdmissionCompiler:
         self._split_webhooks = split_webhooks
         self._unkept_secrets = unkept_secrets
         self._deletion_triggers = deletion_triggers
+        self._unlabelled_kinds = unlabelled_kinds
         self._observed = observed
+        self._older_selectors = True  # until the stored webhook configuration shows otherwise
         self._label_policy = LabelPolicyWriter(writer, clock)
         # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
         # the API server rejects that policy, each reconcile needs both variants.
@@ -159,6 +169,8 @@ class AdmissionCompiler:
             has_outdated_webhook_pods(self._api, self._namespace),
             self._api.get("/api/v1/namespaces/kube-system"),
         )
+        if self._older_selectors:
+            self._older_selectors = await are_custom_resources_selected_by_label(self._api)
         cluster_config = ClusterConfig(
             owner,
             self._namespace,
@@ -175,8 +187,10 @@ class AdmissionCompiler:
             split_webhooks=self._split_webhooks,
             history_omits_secrets=self._unkept_secrets,
             deletion_triggers=self._deletion_triggers,
+            unlabelled_kinds=self._unlabelled_kinds,
             observed=self._observed(),
             older_webhooks=older,
+            older_selectors=self._older_selectors,
             may_hibernate=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),
             # Never treat a kube-* namespace or our own as a namespace for agents, whatever label
             # somebody sets.

@@ -6,6 +6,7 @@ from typing import Final
 
 from countersign.api.history import build_history_name_for_creation
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS
+from countersign.api.types import Target
 from countersign.decision.own_work import get_creator
 from countersign.decision.request import Request
 from countersign.kube.api import Api, NotFoundError
@@ -37,7 +38,8 @@ class CreationLookup:
         if request.kind in CREATOR_TRACKED_KINDS:
             labels = get_string_map(request.old_object, "metadata", "labels")
             annotations = get_string_map(request.old_object, "metadata", "annotations")
-            if get_creator(labels, annotations) == request.user.username:
+            target = Target(request.group, "", request.resource, request.target_name, request.namespace)
+            if get_creator(target, labels, annotations) == request.user.username:
                 return True
         return await self.has_created(request.user.username, request.target_uid)
 
