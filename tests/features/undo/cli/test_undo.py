@@ -277,7 +277,7 @@ def test_undo_reports_a_deleted_volume_and_does_not_recreate_its_pvc(cluster):
     ):
         run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER, yes=True)
     assert (
-        "payments/data-0. Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups."
+        "payments/data-0. Its PersistentVolume pv-payments-1-0 no longer exists. Unless your storage system still has the disk, restore the data from your own backups."
         in cluster.shown
     )
     assert list(cluster.get_objects_by_name("persistentvolumeclaims")) == ["data-1"], (
@@ -333,7 +333,7 @@ def test_undo_can_be_repeated_for_a_deletion_already_undone(cluster):
 def test_undo_fails_for_a_deletion_that_never_happened(cluster):
     cluster.add_retained_deletion(is_made=False)
     with pytest.raises(
-        CountersignError, match="Nothing was deleted: namespace payments still exists"
+        CountersignError, match="Nothing was deleted with the approval for namespace payments"
     ):
         run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER)
     with pytest.raises(
@@ -446,7 +446,7 @@ RBAC = 'Error from server (Forbidden): configmaps "x" is forbidden: User "alice"
         (
             "system:serviceaccount:agents:kiro",
             RBAC,
-            "Agents may not run this command. Ask the person",
+            f"{RBAC}\nAgents may not run this command. Ask the person",
         ),
         (
             "alice",

@@ -5,11 +5,8 @@ from copy import deepcopy
 from datetime import timedelta
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli.history_reader import (
-    HistoryFilter,
-    HistoryStore,
-    read_live_objects,
-)
+from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.live_objects import read_live_objects
 from countersign.features.undo.history.plan import plan_undo
 from countersign.kube.document import parse_json, render_canonical_json
 from tests.support.objects import KIRO

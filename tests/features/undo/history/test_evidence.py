@@ -51,7 +51,7 @@ def test_undo_keeps_an_agents_older_value_that_a_human_restored():
     found = plan_undo_step(build_object(5, a=2), *attempts)
     assert (found.action, found.left) == (
         UndoAction.STAYS,
-        "somebody else has changed these fields since, so they are not reverted: spec.a. Check their current values yourself",
+        "these fields do not have the values that the selected changes gave them, so they are not reverted: spec.a. Check their current values yourself",
     )
 
 
@@ -59,7 +59,7 @@ def test_undo_ignores_a_recorded_delete_request_if_the_object_was_not_deleted():
     found = plan_undo_step({}, (build_object(1, a=1), None), (build_object(2, a=2), {"a": 3}))
     assert (found.action, found.left) == (
         UndoAction.STAYS,
-        "somebody has deleted it since. Recreate it from your own manifests if you need it",
+        "it was not found, and the selected changes do not include its deletion. If `changes` lists none either, recreate it from your own manifests",
     )
 
 

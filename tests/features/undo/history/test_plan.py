@@ -42,7 +42,7 @@ def test_undo_reports_and_skips_fields_changed_by_others_since(kept):
     )
     assert (
         step.note
-        == "data.a; somebody else has changed these fields since, so they are not reverted: data.b. Check their current values yourself"
+        == "data.a; these fields do not have the values that the selected changes gave them, so they are not reverted: data.b. Check their current values yourself"
     )
     assert "partly" in render_changes(kept)
 
@@ -128,7 +128,7 @@ def test_undo_status_keeps_its_stable_values_in_yaml_and_is_a_plain_sentence_in_
     show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output_format="yaml")
     [change] = yaml.safe_load(capsys.readouterr().out)["changes"]
     assert change["undo"] == "no: changed since"
-    assert "no: somebody else changed the same fields since" in render_changes(kept)
+    assert "no: the fields have other values now" in render_changes(kept)
 
 
 def read_undo_fields(kept, capsys):

@@ -5,7 +5,7 @@ not.
 import pytest
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli.privilege_check import find_undo_steps_forbidden_to_agents
+from countersign.features.undo.cli.privilege_check import find_privileged_steps
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.plan import UndoAction, UndoStep
 
@@ -30,11 +30,11 @@ def workload(image="a", **pod):
     return {"spec": {"template": {"spec": {"containers": [{"image": image}], **pod}}}}
 
 
-def describe_privileges(cluster, place, wanted, live=None, signed=()):
+def describe_privileges(cluster, place, wanted, live=None):
     step = UndoStep(
         UndoAction.REVERT if live else UndoAction.RESTORE, place, (), wanted, live or {}
     )
-    return "".join(find_undo_steps_forbidden_to_agents(cluster, [step], signed))
+    return "".join(find_privileged_steps(cluster, [step], (), ["countersign"]).values())
 
 
 @pytest.mark.parametrize(
@@ -48,12 +48,12 @@ def describe_privileges(cluster, place, wanted, live=None, signed=()):
         (
             ObjectLocation(RBAC, "v1", "rolebindings", "payments", "x"),
             binding("all", "mine"),
-            "Binding",
+            "it grants permissions",
         ),
         (
             ObjectLocation(RBAC, "v1", "roles", "payments", "x"),
             {"rules": EVERYTHING},
-            "the agent rule Role",
+            "it grants permissions",
         ),
         (
             ObjectLocation("", "v1", "secrets", "payments", "x"),
@@ -70,6 +70,19 @@ def describe_privileges(cluster, place, wanted, live=None, signed=()):
         ),
         (ObjectLocation(RBAC, "v1", "clusterrolebindings", "", "x"), {}, "the whole cluster"),
         (ObjectLocation("", "v1", "configmaps", "kube-system", "x"), {}, "the whole cluster"),
+        (ObjectLocation("", "v1", "namespaces", "", "kube-system"), {}, "the whole cluster"),
+        (ObjectLocation("", "v1", "configmaps", "countersign", "x"), {}, "the whole cluster"),
+        (
+            ObjectLocation("kube-countersign.dev", "v1alpha1", "reviewers", "", "x"),
+            {},
+            "the whole cluster",
+        ),
+        (
+            ObjectLocation("authorization.openshift.io", "v1", "rolebindings", "payments", "x"),
+            {},
+            "it grants permissions",
+        ),
+        (WEB, {"spec": {"template": {"spec": "text"}}}, "its contents cannot be checked"),
     ],
 )
 def test_undo_flags_objects_that_an_agent_would_be_forbidden_to_write(cluster, place, wanted, why):
@@ -92,17 +105,25 @@ def test_ordinary_objects_are_not_flagged_as_privileged(cluster):
     )
 
 
-@pytest.mark.parametrize("signed", ["payments", "deployments.apps payments/web"])
-def test_undo_of_approved_deletion_accepts_a_privileged_account_but_flags_host_access(
-    cluster, signed
+READ = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
+
+
+@pytest.mark.parametrize(
+    ("resource", "wanted", "live", "is_flagged"),
+    [
+        ("rolebindings", binding("view", "a"), binding("view", "b"), True),
+        ("rolebindings", binding("edit", "a"), binding("view", "a"), True),
+        ("rolebindings", binding("view", "a") | {"subjects": []}, binding("view", "a"), False),
+        ("roles", {"rules": [READ]}, {"rules": None}, True),
+        ("roles", {"rules": None}, {"rules": [READ]}, False),
+        ("roles", {"rules": [READ], "metadata": {"labels": {"a": "b"}}}, {"rules": [READ]}, False),
+    ],
+)
+def test_reverting_a_role_or_binding_is_flagged_only_if_it_adds_a_grant(
+    cluster, resource, wanted, live, is_flagged
 ):
-    assert not describe_privileges(
-        cluster, WEB, workload(serviceAccountName="strong"), signed=[signed]
-    )
-    assert describe_privileges(
-        cluster, WEB._replace(namespace="agents"), workload(hostPID=True), signed=[signed]
-    )
-    assert describe_privileges(cluster, WEB, workload(hostPID=True), signed=[signed])
+    place = ObjectLocation(RBAC, "v1", resource, "payments", "x")
+    assert bool(describe_privileges(cluster, place, wanted, live)) == is_flagged
 
 
 def test_workload_is_flagged_as_privileged_if_roles_cannot_be_listed(cluster, monkeypatch):

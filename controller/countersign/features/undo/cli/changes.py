@@ -15,11 +15,12 @@ from countersign.cli.terminal import Terminal, style_bold, style_green, style_re
 from countersign.features.undo.cli.history_health import read_history_write_error
 from countersign.features.undo.cli.history_reader import (
     ADMINISTRATOR_HINT,
+    NEVER_STORED_HINT,
     HistoryFilter,
     HistoryStore,
     add_history_filter_flags,
-    read_live_objects,
 )
+from countersign.features.undo.cli.live_objects import try_reading_live_objects
 from countersign.features.undo.cli.retained_records import explain_permission_errors
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
 from countersign.features.undo.history.eviction import DELETIONS, UPDATES
@@ -36,8 +37,9 @@ from countersign.features.undo.history.plan import (
     group_changes_by_object,
     plan_undo,
 )
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, get_list, get_mapping
+from countersign.kube.document import Json, JsonObject, get_list, get_string_map
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
@@ -59,19 +61,21 @@ UNDO_VALUES: Final = {
     UndoState.CANNOT_SHRINK: "no: a volume cannot shrink",
     UndoState.NOT_RECORDED: "no: {lost}",
     UndoState.UNREADABLE: "no: you may not read it",
+    UndoState.UNKNOWN: "no: it cannot be checked",
 }
 """The field `undo` of `-o json`. Scripts compare these values, so they never change."""
 _SHOWN_VERDICTS: Final = UNDO_VALUES | {
-    UndoState.PARTIAL: "partly: somebody else changed some fields since",
+    UndoState.PARTIAL: "partly: some fields have other values now",
     UndoState.NEEDS_CREATED: "yes, with --created",
     UndoState.NEEDS_REPLACE: "yes, with --replace",
     UndoState.UNDONE: "already undone",
     UndoState.UNDONE_OR_NEVER_APPLIED: "already undone, or never applied",
-    UndoState.GONE: "no: the object no longer exists",
-    UndoState.CHANGED_SINCE: "no: somebody else changed the same fields since",
+    UndoState.GONE: "no: the object was not found",
+    UndoState.CHANGED_SINCE: "no: the fields have other values now",
     UndoState.MAY_HOLD_DATA: "no: it may hold data",
     UndoState.MAY_DELETE_DATA: "no: Kubernetes could delete data if this were reverted",
     UndoState.UNREADABLE: f"no: you may not read it{ADMINISTRATOR_HINT}",
+    UndoState.UNKNOWN: "no: it cannot be checked. `undo` says why",
 }
 """What people read. This wording may change."""
 _EXAMPLES: Final = """\
@@ -123,7 +127,8 @@ def show_changes(
             if each.author or history_filter.names or history_filter.namespace
         ]
     )
-    steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
+    live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
+    steps = plan_undo(changes, live.found, live.errors)
     of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
     assessed = sorted(
         (row for step in steps for row in assess_changes(step, of[step.place])),
@@ -142,8 +147,10 @@ def show_changes(
                 "The history is turned off, so new changes are not recorded and cannot be undone. To turn it on, set the Helm value history.enabled=true."
             )
         )
-    if fault := read_history_write_error(cluster):
-        terminal.print_line(style_yellow(fault))
+    for warning in filter(
+        None, (read_history_write_error(cluster), store.describe_invalid_entries())
+    ):
+        terminal.print_line(style_yellow(warning))
     if not rows:
         terminal.print_line(
             "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
@@ -180,7 +187,7 @@ def show_changes(
 
 
 def _render_change(change: RecordedChange, state: UndoState) -> Json:
-    lost = change.entry.lost.removesuffix(ADMINISTRATOR_HINT)
+    lost = change.entry.lost.removesuffix(ADMINISTRATOR_HINT).removesuffix(NEVER_STORED_HINT)
     return {
         "name": change.entry.name,
         **change.entry.render_header_annotation(),
@@ -202,7 +209,7 @@ def _summarize_history_time_range(
         found.setdefault(change.entry.author, {"oldest": render_time(change.entry.at)})
     since = render_time(history_filter.since) if history_filter.since else ""
     for pool in (DELETIONS, UPDATES):
-        for agent, time in get_mapping(eviction_times, pool).items():
+        for agent, time in get_string_map(eviction_times, pool).items():
             if time >= since and (
                 agent in found or history_filter.by.casefold() in ("", agent.casefold())
             ):
@@ -252,6 +259,21 @@ def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) ->
         ),
         f" Can undo: {undo_status}",
     )
+    try:
+        lines = _build_diff(change)
+    except MALFORMED_DATA_ERRORS:
+        lines = ["Its contents cannot be shown, because they are malformed."]
+    for line in lines:
+        if line.startswith("-"):
+            terminal.print_line(style_red(line))
+        elif line.startswith("+"):
+            terminal.print_line(style_green(line))
+        else:
+            terminal.print_line(line)
+
+
+def _build_diff(change: RecordedChange) -> list[str]:
+    entry = change.entry
     sides = [
         build_old_or_new_side_of_diff(get_list(change.body, "fields"), member)
         for member in ("old", "new")
@@ -269,11 +291,4 @@ def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) ->
             ):
                 hidden.update(dict.fromkeys(hidden, f"*** ({when})"))
     before, after = (to_yaml([each]).splitlines() if each else [] for each in sides)
-    for line in unified_diff(before, after, "before", "after", n=20, lineterm=""):
-        terminal.print_line(
-            style_red(line)
-            if line.startswith("-")
-            else style_green(line)
-            if line.startswith("+")
-            else line
-        )
+    return list(unified_diff(before, after, "before", "after", n=20, lineterm=""))

@@ -4,12 +4,14 @@ retention period ends.
 
 import shlex
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
 from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.released_volumes import (
@@ -22,6 +24,7 @@ from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     annotate_deletion_record,
     explain_permission_errors,
+    find_approved_but_unexecuted_deletions,
     find_newest_deletion_record,
     format_volume_lines,
     get_existing_objects,
@@ -30,12 +33,13 @@ from countersign.features.undo.cli.retained_records import (
     prompt_user,
     wait_until,
 )
+from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
-  {program} discard payments    delete the retained volumes of this deleted namespace now
+  {program} discard payments    delete the retained volumes and recorded changes of this namespace now
   {program} discard --all       delete all retained data before uninstalling; volumes in use are not deleted"""
 
 
@@ -49,7 +53,7 @@ def discard_command(arguments: Sequence[str]) -> int:
         "name",
         nargs="?",
         metavar="NAME",
-        help="a deletion that `undo` lists, a retained volume, or a change or object that `changes` lists",
+        help="a namespace, a deletion that `undo` lists, a retained volume, or a change or object that `changes` lists",
     )
     parser.add_argument(
         "--all",
@@ -82,22 +86,75 @@ def discard_command(arguments: Sequence[str]) -> int:
 def discard_retained_data(
     cluster: KubectlClient, terminal: Terminal, name: str = "", *, yes: bool = False
 ) -> int:
-    """Deletes the retained data of the deletion `name`, or of all deletions if no name is given.
+    """Deletes the retained data of the deletion `name`, or of all deletions if no name is given. A
+    namespace's name also selects its history entries. Other deletions in it are only named, since
+    their disks are not what the user has asked for.
 
     Returns once the disks are deleted. Raises CountersignError.
     """
-    chosen = list_deletion_records(cluster)
+    records = list_deletion_records(cluster)
     retained = list_retained_volumes(cluster)
-    if name:
-        chosen = _select_records(cluster, terminal, chosen, retained, name, may_ask=not yes)
-        if not chosen:
-            return discard_history_entries(cluster, terminal, name, yes=yes)
+    if not name:
+        _discard_deletions(cluster, terminal, records, retained, "", (), yes=yes)
+        return 0
+    chosen = _select_records(cluster, terminal, records, retained, name, may_ask=not yes)
+    others = [each for each in records if name in each.namespaces and each not in chosen]
+    unused = find_approved_but_unexecuted_deletions(cluster, others)
+    others = [each for each in others if each.name not in unused]
+    entries = []
+    if all(each.is_namespace or each.is_for_released_volume for each in chosen):
+        entries = _list_entries_of_namespace(HistoryStore(cluster), name, others)
+    if chosen:
+        _discard_deletions(cluster, terminal, chosen, retained, name, entries, yes=yes)
+    elif entries:
+        _discard_entries(
+            cluster, terminal, entries, name, f"the objects in namespace {name}", yes=yes
+        )
+    elif not others:
+        discard_history_entries(cluster, terminal, name, yes=yes)
+    for record in others:
+        terminal.print_line(
+            f"Still retained: {record.target_description}. To discard it, run: {get_program_name()} discard {record.name}"
+        )
+    return int(bool(others and not chosen and not entries))
+
+
+def _list_entries_of_namespace(
+    store: HistoryStore, name: str, remaining: Sequence[DeletionRecord]
+) -> list[HistoryEntry]:
+    """The entries of the namespace `name`, except those that the `remaining` deletions need. Empty
+    if that is also the name of a change or of another cluster-scoped object.
+    """
+    named = store.list_entries(HistoryFilter(names=[name]), include_copies=True)
+    if any(each.place.effective_namespace != name for each in named):
+        return []
+    if not any(each.place.effective_namespace == name for each in store.listed_entries):
+        return []
+    scopes = [each.approved_deletion for each in remaining if each.approved_deletion]
+    return [
+        entry
+        for entry in store.list_entries(HistoryFilter(namespace=name), include_copies=True)
+        if not any(each.includes_history_entry(entry) for each in scopes)
+    ]
+
+
+def _discard_deletions(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    chosen: Sequence[DeletionRecord],
+    retained: Mapping[str, JsonObject],
+    name: str,
+    entries: Sequence[HistoryEntry],
+    *,
+    yes: bool,
+) -> None:
+    """`entries` are deleted too."""
     volumes = _select_volumes(retained, chosen, is_all=not name)
     if not volumes and not chosen:
         terminal.print_line(
             _describe_remaining_history(cluster) or "There is no retained data to delete."
         )
-        return 0
+        return
     released = [
         volume for volume, each in volumes.items() if get_string(each, "status", "phase") != "Bound"
     ]
@@ -124,6 +181,10 @@ def discard_retained_data(
                 "Permanently deleted",
                 [style_red(_describe_volume(volumes[each])) for each in released] or ["no volumes"],
             ),
+            (
+                "History entries",
+                [style_red(f"{len(entries)}, with the recorded objects")] if entries else [],
+            ),
             ("Not deleted (in use)", [_describe_volume(volumes[each]) for each in in_use]),
             ("Not deleted (own Retain policy)", format_volume_lines(own_policy)),
         ]
@@ -137,6 +198,8 @@ def discard_retained_data(
     for record in chosen:
         annotate_deletion_record(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait_until_discarded(cluster, terminal, chosen, volumes)
+    if entries:
+        _delete_entries(cluster, entries, only_secret_values=False)
     terminal.print_line(
         style_green("Done."),
         f" Volumes deleted: {len(released)}. Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
@@ -148,7 +211,6 @@ def discard_retained_data(
             "While an approval to delete these volumes is still valid, Countersign retains them again after a minute. "
             "If you are uninstalling Countersign, do that now."
         )
-    return 0
 
 
 def _select_records(
@@ -243,9 +305,26 @@ def discard_history_entries(
         raise CountersignError(
             f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
         )
+    what = ", ".join(sorted({each.place.display_name for each in entries}))
+    _discard_entries(
+        cluster, terminal, entries, name, what, yes=yes, only_secret_values=only_secret_values
+    )
+    return 0
+
+
+def _discard_entries(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    entries: Sequence[HistoryEntry],
+    name: str,
+    what: str,
+    *,
+    yes: bool,
+    only_secret_values: bool = False,
+) -> None:
     terminal.print_line(
         style_bold(
-            f"Permanently delete the recorded previous versions of {', '.join(sorted({each.place.display_name for each in entries}))} (history entries: {len(entries)}). Live objects are not affected."
+            f"Permanently delete the recorded previous versions of {what} (history entries: {len(entries)}). Live objects are not affected."
         )
     )
     if (
@@ -258,20 +337,35 @@ def discard_history_entries(
         != name
     ):
         raise CountersignError("Cancelled. Nothing was changed.")
-    for entry in entries:
-        for resource in (
-            *([] if only_secret_values else ["configmaps"]),
-            *(["secrets"] if entry.sealed else []),
-        ):
+    _delete_entries(cluster, entries, only_secret_values=only_secret_values)
+    terminal.print_line(
+        style_green("Done."), " Backups of etcd may still contain the previous values."
+    )
+
+
+def _delete_entries(
+    cluster: KubectlClient, entries: Sequence[HistoryEntry], *, only_secret_values: bool
+) -> None:
+    """Raises KubectlError."""
+    store = HistoryStore(cluster)
+    # The operator deletes the entries of a discarded deletion itself.
+    left = {each.name for each in store.list_entries(HistoryFilter(), include_copies=True)}
+
+    def delete_entry(entry: HistoryEntry) -> None:
+        resources = [] if only_secret_values else ["configmaps"]
+        if entry.sealed:
+            resources.append("secrets")
+        for resource in resources:
             try:
                 cluster.send_raw_request("delete", f"{store.root}/{resource}/{entry.name}")
             except KubectlError as error:
                 if not error.is_not_found:
                     raise
-    terminal.print_line(
-        style_green("Done."), " Backups of etcd may still contain the previous values."
-    )
-    return 0
+
+    calls = [partial(delete_entry, each) for each in entries if each.name in left]
+    # The first goes alone: where discarding requires approval, each denial opens a change request.
+    for batch in filter(None, (calls[:1], calls[1:])):
+        run_concurrently(*batch)
 
 
 def _wait_until_discarded(

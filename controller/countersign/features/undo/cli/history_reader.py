@@ -3,17 +3,16 @@
 import argparse
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
-from functools import partial
 from typing import Final, NamedTuple
-from urllib.parse import urlencode
 
 from countersign.api.history import NAME, get_history_namespace
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_HISTORY
 from countersign.cli.arguments import parse_since_argument
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.program_name import get_program_name
+from countersign.features.undo.cli.live_objects import get_object_or_empty, list_all_pages
 from countersign.features.undo.history.entry import (
     BODY_KEY,
     FORMAT,
@@ -27,16 +26,17 @@ from countersign.features.undo.history.entry import (
     parse_history_entry,
 )
 from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.validation import is_valid_body, is_valid_header
 from countersign.kube.document import (
     JsonObject,
     get_list,
     get_mapping,
     get_name,
-    get_namespace,
     get_string,
     parse_json,
 )
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_truncated_list
 
 LABEL_RUN: Final = f"{GROUP}/undo-run"
 """The label on history entries that `undo` wrote. Its value is the name of that undo run."""
@@ -66,11 +66,16 @@ _KIND_SHORT_NAMES: Final = {
     "sts": "statefulset",
     "svc": "service",
 }
-_PAGE_SIZE: Final = 500
 ADMINISTRATOR_HINT: Final = ", but a cluster administrator can"
 """Follows "you may not read …" in messages for people. `-o json` leaves it out."""
+NEVER_STORED_HINT: Final = ", or never stored"
+"""Follows "its old contents were discarded". `-o json` leaves it out."""
 _MAX_NAMES_PER_SELECTOR: Final = 200  # The maximum number of names in one label selector
-_MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
+_MAX_LISTED: Final = 5
+
+
+class UnknownNameError(CountersignError):
+    """No history entry matches a name that the user gave."""
 
 
 class HistoryFilter(NamedTuple):
@@ -175,28 +180,38 @@ class HistoryStore:
             cluster, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}"
         )
         self.is_installed = bool(binding)
-        self.namespace = (
-            get_history_namespace(get_string(get_list(binding, "subjects")[0], "namespace"))
-            if binding
-            else ""
-        )
+        self.namespace = ""
+        self.own_namespaces: Sequence[str] = ()
+        if binding:
+            own = get_string(get_list(binding, "subjects")[0], "namespace")
+            self.namespace = get_history_namespace(own)
+            self.own_namespaces = (own, self.namespace)
         self.is_on = get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on"
         self.root = f"/api/v1/namespaces/{self.namespace}"
         self._bodies: dict[str, str] = {}
         self._metadata: dict[str, JsonObject] = {}
         self._listed: list[HistoryEntry] = []
+        self._invalid: set[str] = set()
 
     def use_history_left_by_helm_rollback(self, own_namespace: str) -> None:
         """Points the store at the history that remains after a rollback to an older chart. A
         deletion record proves that the history existed.
         """
         self.namespace = get_history_namespace(own_namespace)
+        self.own_namespaces = (own_namespace, self.namespace)
         self.root = f"/api/v1/namespaces/{self.namespace}"
 
     @property
     def listed_entries(self) -> Sequence[HistoryEntry]:
         """All entries of the last list request, including those that the filter did not select."""
         return self._listed
+
+    def describe_invalid_entries(self) -> str:
+        """A warning about the entries that the lists have left out, or "" if there are none."""
+        if not self._invalid:
+            return ""
+        names = format_truncated_list(sorted(self._invalid), _MAX_LISTED)
+        return f"Warning: these history entries are not valid, and are ignored: {names}. To read one, run: kubectl -n {self.namespace} get configmap NAME -o yaml"
 
     def get_entry_label(self, history_entry: HistoryEntry, key: str) -> str:
         return get_string(self._metadata.get(history_entry.name), "labels", key)
@@ -222,9 +237,11 @@ class HistoryStore:
             self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true"
         )
         for mark in finished_markers if history_entries else ():
-            for name, left in get_mapping(
+            marked = get_mapping(
                 decompress_body(get_string(mark, "binaryData", BODY_KEY)), "undone"
-            ).items():
+            )
+            for name in marked:
+                left = list(get_list(marked, name))
                 earlier = undone.setdefault(name, left)
                 undone[name] = [each for each in left if each in earlier]
         return [
@@ -244,10 +261,12 @@ class HistoryStore:
             for each in self.list_entries(HistoryFilter())
             if each.author
         )
-        found = ", ".join(
-            f"{flags} ({count})" for flags, count in counted.most_common(_MAX_NAMESPACED_LISTS)
+        found = ", ".join(f"{flags} ({count})" for flags, count in counted.most_common(_MAX_LISTED))
+        if not found:
+            return "No recorded change matches. The history has no change by an agent."
+        return (
+            f"No recorded change matches. Try one of these selections (number of changes): {found}."
         )
-        return f"No recorded change matches. {f'Try one of these selections (number of changes): {found}.' if found else 'The history is empty.'}"
 
     def list_entries(
         self, history_filter: HistoryFilter, *, include_copies: bool = False
@@ -267,12 +286,15 @@ class HistoryStore:
             if self.namespace
             else ()
         ):
-            if (entry := parse_history_entry(document)) and not get_string(
-                document, "metadata", "labels", LABEL_FINISHED
-            ):
+            if get_string(document, "metadata", "labels", LABEL_FINISHED):
+                continue
+            entry = parse_history_entry(document)
+            if entry and is_valid_header(entry):
                 found.append(entry)
                 self._bodies[entry.name] = get_string(document, "binaryData", BODY_KEY)
                 self._metadata[entry.name] = get_mapping(document, "metadata")
+            elif get_string(document, "metadata", "labels", LABEL_HISTORY) == FORMAT:
+                self._invalid.add(get_name(document))
         # Where people need approval too, the webhook records the writes of the `undo` command a
         # second time. Drop those duplicate history entries.
         saved = {
@@ -300,7 +322,7 @@ class HistoryStore:
     def select_entries(
         self, history_filter: HistoryFilter, *, include_copies: bool = False
     ) -> list[HistoryEntry]:
-        """Like `list_entries`, but for user input: raises CountersignError for a name that matches
+        """Like `list_entries`, but for user input: raises UnknownNameError for a name that matches
         nothing.
         """
         found = self.list_entries(history_filter, include_copies=include_copies)
@@ -310,8 +332,8 @@ class HistoryStore:
                 or name == self.get_entry_label(each, LABEL_RUN)
                 for each in found
             ):
-                raise CountersignError(
-                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo)."
+                raise UnknownNameError(
+                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
                 )
         if not self.namespace:
             raise CountersignError(
@@ -323,10 +345,8 @@ class HistoryStore:
         """The entries with their bodies. If a body is unavailable, the entry's `lost` field says
         why.
         """
-        sealed, why = (
-            [each.name for each in history_entries if each.sealed],
-            "its old contents were discarded",
-        )
+        sealed = [each.name for each in history_entries if each.sealed]
+        why = f"its old contents were discarded{NEVER_STORED_HINT}"
         try:
             for start in range(0, len(sealed), _MAX_NAMES_PER_SELECTOR):
                 for each in list_all_pages(
@@ -339,23 +359,24 @@ class HistoryStore:
             if not error.is_forbidden:
                 raise
             why = f"you may not read the Secrets in {self.namespace}{ADMINISTRATOR_HINT}"
-        bodies = ((each, decompress_body(self._bodies[each.name])) for each in history_entries)
-        return [
-            RecordedChange(each, body)
-            if body
-            else RecordedChange(each._replace(lost=each.lost or why), {})
-            for each, body in bodies
-        ]
+        return [self._open_entry(each, why) for each in history_entries]
+
+    def _open_entry(self, entry: HistoryEntry, why_missing: str) -> RecordedChange:
+        packed = self._bodies[entry.name]
+        if not packed:
+            return RecordedChange(entry._replace(lost=entry.lost or why_missing), {})
+        body = decompress_body(packed)
+        if body and is_valid_body(entry, body):
+            return RecordedChange(entry, body)
+        return RecordedChange(entry._replace(lost="its history entry is not valid"), {})
 
     def read_eviction_times(self) -> JsonObject:
         """For each pool and agent, the time of the newest entry that was evicted from the history."""
-        found: JsonObject = parse_json(
-            get_string(
-                get_object_or_empty(self._cluster, f"{self.root}/configmaps/{REACH}"), "data", REACH
-            )
-            or "{}"
-        )
-        return found
+        reach = get_object_or_empty(self._cluster, f"{self.root}/configmaps/{REACH}")
+        try:
+            return get_mapping(parse_json(get_string(reach, "data", REACH)))
+        except ValueError:
+            return {}
 
 
 def _build_admission_request_key(history_entry: HistoryEntry) -> tuple[str, ...]:
@@ -365,86 +386,3 @@ def _build_admission_request_key(history_entry: HistoryEntry) -> tuple[str, ...]
         history_entry.based_on,
         history_entry.username,
     )
-
-
-def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
-    """Returns an empty dict if the object or its kind does not exist. Raises KubectlError."""
-    try:
-        found: JsonObject = cluster.send_raw_request("get", path)
-    except KubectlError as error:
-        if error.is_not_found:
-            return {}
-        raise
-    return found
-
-
-def list_all_pages(
-    cluster: KubectlClient, collection_path: str, selector: str = ""
-) -> Iterator[JsonObject]:
-    """Raises KubectlError."""
-    following = ""
-    while True:
-        page = get_object_or_empty(
-            cluster,
-            f"{collection_path}?{urlencode({'labelSelector': selector, 'limit': _PAGE_SIZE, 'continue': following})}",
-        )
-        head = {
-            "apiVersion": get_string(page, "apiVersion"),
-            "kind": get_string(page, "kind").removesuffix("List"),
-        }
-        yield from ({**head, **each} for each in get_list(page, "items"))
-        if not (following := get_string(page, "metadata", "continue")):
-            return
-
-
-def read_live_objects(
-    cluster: KubectlClient, locations: Iterable[ObjectLocation]
-) -> Mapping[ObjectLocation, JsonObject | None]:
-    """The current state of each object: empty if it no longer exists, None if the user may not read
-    it.
-
-    Raises KubectlError.
-    """
-    kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
-    for place in locations:
-        kinds.setdefault(place._replace(namespace="", name=""), {}).setdefault(
-            place.namespace, set()
-        ).add(place)
-
-    def read_collection(
-        collection_location: ObjectLocation, wanted_objects: set[ObjectLocation]
-    ) -> Mapping[ObjectLocation, JsonObject | None]:
-        found: dict[ObjectLocation, JsonObject | None] = {each: {} for each in wanted_objects}
-        try:
-            for each in (
-                [get_object_or_empty(cluster, min(wanted_objects).api_path)]
-                if len(wanted_objects) == 1
-                else list_all_pages(cluster, collection_location.collection_path)
-            ):
-                if (
-                    place := collection_location._replace(
-                        namespace=get_namespace(each),
-                        name=get_name(each),
-                    )
-                ) in wanted_objects:
-                    found[place] = each
-        except KubectlError as error:
-            if not error.is_forbidden:
-                raise
-            return dict.fromkeys(wanted_objects)
-        return found
-
-    calls = [
-        partial(read_collection, kind._replace(namespace=namespace), wanted)
-        for kind, by_namespace in kinds.items()
-        for namespace, wanted in (
-            by_namespace
-            if len(by_namespace) <= _MAX_NAMESPACED_LISTS
-            else {"": set[ObjectLocation]().union(*by_namespace.values())}
-        ).items()
-    ]
-    return {
-        place: each
-        for some in (run_concurrently(*calls) if calls else ())
-        for place, each in some.items()
-    }

@@ -12,8 +12,8 @@ from countersign.features.undo.cli.history_reader import (
     LABEL_OWN,
     LABEL_RUN,
     HistoryStore,
-    list_all_pages,
 )
+from countersign.features.undo.cli.live_objects import list_all_pages
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import (
     CREATE,
@@ -182,4 +182,5 @@ class UndoJournal:
             wanted = set(map(get_name, documents))
             return {get_name(each): each for each in found if get_name(each) in wanted}
         except KubectlError:
+            self.fault = "the history could not be read to check the copy"
             return {}

@@ -1,11 +1,10 @@
-"""Finds the steps of an undo that agents would not be allowed to take themselves.
+"""Finds the steps of an undo that could give somebody more permissions.
 
-An agent that can reach the webhook can forge history entries (docs/undo.md, Limits). `undo` must
-not apply those with a person's permissions without asking, so each of its writes is checked against
-the agent rules.
+History entries can be forged (docs/history.md, Limits), and `undo` writes with a person's
+permissions. So the check looks only at what would be written, and never at whom an entry names.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
 from functools import cached_property, partial
 from typing import Final
@@ -13,16 +12,25 @@ from typing import Final
 from countersign.agent_rules.pods import CUSTOM_ACCOUNT, POD
 from countersign.agent_rules.rule import AgentRule, RuleContext, build_cel_variables_for_request
 from countersign.agent_rules.table import RULES
+from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.names import API_VERSION, RBAC
 from countersign.cache.store import ClusterCache
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.cli.history_reader import list_all_pages
+from countersign.features.undo.cli.live_objects import list_all_pages
+from countersign.features.undo.cli.retained_records import DeletionRecord
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.fields import strip_metadata_and_status
+from countersign.features.undo.history.inventory import (
+    is_object_listed_in_inventory,
+    parse_inventory,
+)
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.plan import UndoAction, UndoStep
-from countersign.kube.document import JsonObject, get_name, get_namespace
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.document import JsonObject, get_list, get_name, get_namespace
 from countersign.rbac import objects
 from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
@@ -41,27 +49,65 @@ _COLLECTION_PATHS: Final = {
 }
 
 
-def find_undo_steps_forbidden_to_agents(
-    cluster: KubectlClient, steps: Sequence[UndoStep], approved_targets: Collection[str]
-) -> Iterator[str]:
-    """Yields each object that agents may not write, with the reason. Raises CountersignError.
+def find_privileged_steps(
+    cluster: KubectlClient,
+    steps: Sequence[UndoStep],
+    deletions: Sequence[DeletionRecord],
+    own_namespaces: Collection[str],
+) -> dict[ObjectLocation, str]:
+    """Why each of the privileged objects is so. Raises CountersignError.
 
-    `approved_targets` are the namespaces and objects that were deleted with approval. These are
-    restored without checking their ServiceAccounts.
+    An object needs no check if the operator has seen its contents: it is then in a deletion record,
+    or in that record's inventory.
     """
-    table = _AgentRuleChecker(cluster)
+    checker = _AgentRuleChecker(cluster)
+    inventory = [each for record in deletions for each in parse_inventory(record.inventory)]
+    found = {}
     for step in steps:
-        place = step.place
-        if place.namespace == KUBE_SYSTEM or (place.group == RBAC and not place.namespace):
-            yield f"{place.display_name} (it affects the whole cluster)"
-        elif step.action is not UndoAction.DELETE:
-            is_signed = (
-                place.namespace in approved_targets or place.display_name in approved_targets
-            )
-            if why := table.find_agent_rule_violation(
-                _build_admission_request(step), check_service_accounts=not is_signed
-            ):
-                yield f"{place.display_name} ({why})"
+        if step.load_changes and all(each.is_from_operator for each in step.load_changes):
+            continue
+        try:
+            if is_object_listed_in_inventory(inventory, step.place, step.wanted):
+                continue
+            why = _explain_privilege(checker, step, own_namespaces)
+        except MALFORMED_DATA_ERRORS:
+            why = "its contents cannot be checked"
+        if why:
+            found[step.place] = why
+    return found
+
+
+def _explain_privilege(
+    checker: "_AgentRuleChecker", step: UndoStep, own_namespaces: Collection[str]
+) -> str:
+    place = step.place
+    if (
+        place.effective_namespace in (KUBE_SYSTEM, *own_namespaces)
+        or place.group in UNSEEN_GROUPS
+        or (place.group == RBAC and not place.namespace)
+    ):
+        return "it affects the whole cluster"
+    if step.action is UndoAction.DELETE:
+        return ""
+    # The agent rules do not suffice for RBAC. They rely on the API server, which lets an agent
+    # grant only what it holds, and an administrator anything.
+    if place.resource.endswith(("roles", "rolebindings")) and _adds_grant(step):
+        return "it grants permissions"
+    return checker.find_agent_rule_violation(_build_admission_request(step))
+
+
+def _adds_grant(step: UndoStep) -> bool:
+    """False if a role or binding only loses rules or subjects, or changes its metadata."""
+    if step.action is UndoAction.RESTORE:
+        return True
+    live = step.live
+    for key, value in strip_metadata_and_status(step.wanted).items():
+        if key in ("rules", "subjects"):
+            if any(each not in get_list(live, key) for each in value or ()):
+                return True
+        elif value != live.get(key):
+            return True
+    return False
 
 
 def _build_admission_request(step: UndoStep) -> Request:
@@ -100,13 +146,9 @@ class _AgentRuleChecker:
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
 
-    def find_agent_rule_violation(self, request: Request, *, check_service_accounts: bool) -> str:
+    def find_agent_rule_violation(self, request: Request) -> str:
         for row in RULES:
-            if (
-                row.only_unrecorded_secrets
-                or (row.evaluator and not check_service_accounts)
-                or not row.matches_request(request)
-            ):
+            if row.only_unrecorded_secrets or not row.matches_request(request):
                 continue
             if row.account is CUSTOM_ACCOUNT:
                 # A forged object may name a harmless ServiceAccount in a field that the API server

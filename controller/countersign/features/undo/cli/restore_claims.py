@@ -16,7 +16,7 @@ from countersign.api.names import (
 )
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.history_reader import read_live_objects
+from countersign.features.undo.cli.live_objects import read_live_objects
 from countersign.features.undo.cli.restore_objects import ObjectRestorer
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
@@ -60,6 +60,7 @@ def find_deletion_record_retaining_volume(
             for each in keeping
             if any(
                 get_string(volume, "name") == get_volume_name(pvc_step.wanted)
+                and get_string(volume, "claim") == pvc_step.place.namespaced_name
                 for volume in get_list(each.details, "volumes")
             )
         ),
@@ -109,12 +110,12 @@ def restore_pvcs(
         if old not in known:
             restorer.report_restore_failure(
                 claim.place,
-                "Its PersistentVolume no longer exists, so the data is permanently lost. Restore it from your own backups.",
+                f"Its PersistentVolume {old} no longer exists. Unless your storage system still has the disk, restore the data from your own backups.",
             )
         elif record is None:
             restorer.report_restore_failure(
                 claim.place,
-                f"Its PersistentVolume {old} exists, but Countersign no longer retains it. Create a PVC and bind it to that volume yourself.",
+                f"Its PersistentVolume {old} exists, but Countersign does not retain it for this PVC. Create a PVC and bind it to that volume yourself.",
             )
         elif get_volume_name(claim.live):
             restorer.report_restore_failure(

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from countersign.api.names import RBAC
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_red, style_yellow
-from countersign.features.undo.cli.history_reader import get_object_or_empty
+from countersign.features.undo.cli.live_objects import get_object_or_empty
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,
@@ -19,15 +19,16 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.features.undo.history.field_managers import restore_field_managers
 from countersign.features.undo.history.fields import is_countersign_metadata_key
-from countersign.features.undo.history.helm import parse_release_record_name
 from countersign.features.undo.history.kinds import DEFINITIONS, is_custom_resource_group
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.plan import (
+    MALFORMED,
     UNDO_FIELD_MANAGER,
     UndoAction,
     UndoStep,
     plan_undo_step,
 )
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import (
     Json,
     JsonObject,
@@ -68,7 +69,7 @@ def _get_dependency_sort_key(step: UndoStep) -> int:
     Secrets come before their owners, which would otherwise generate new passwords.
     """
     place = step.place
-    if step.action is UndoAction.DELETE and parse_release_record_name(place.name)[0]:
+    if step.action is UndoAction.DELETE and step.revision:
         # Delete Helm's release records last, so that an interrupted undo can still tell that it
         # concerns a Helm release
         return 6
@@ -219,6 +220,8 @@ class ObjectRestorer:
                     else self._restore_status(step, written),
                 )
             )
+        except MALFORMED_DATA_ERRORS:
+            self.report_restore_failure(step.place, f"{MALFORMED[:1].upper()}{MALFORMED[1:]}.")
         except KubectlError as error:
             if error.is_conflict and attempts:
                 self._replan_step_after_write_conflict(step, attempts - 1)
@@ -234,7 +237,11 @@ class ObjectRestorer:
         """Somebody else changed the object first. Plans the step again, and writes only if its
         action is still the same.
         """
-        live = get_object_or_empty(self._cluster, step.place.api_path)
+        try:
+            live = get_object_or_empty(self._cluster, step.place.api_path)
+        except KubectlError as error:
+            self.report_restore_failure(step.place, str(error))
+            return
         if not step.load_changes:
             return
         again = plan_undo_step(
@@ -419,7 +426,7 @@ class ObjectRestorer:
             ):
                 written_object = self._update_with_retry(step.place, written_object, set_old_owners)
             self._update_with_retry(step.place, written_object, set_old_field_managers)
-        except KubectlError as error:
+        except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
             self._terminal.print_line(
                 style_yellow(
                     f"Restored {step.place.display_name}, but not its owner references or field managers. Fix this error, then run the same command again:"
@@ -486,7 +493,8 @@ def _build_replacement_object(step: UndoStep, live_object: Json) -> Json:
         live_object["metadata"][member] = get_string_map(made, "metadata", member) | ours
     made["metadata"] = live_object["metadata"]
     if step.place.qualified_resource == "services":  # A Service's cluster IP is immutable
-        made["spec"] |= {
-            member: live_object["spec"].get(member) for member in ("clusterIP", "clusterIPs")
+        made["spec"] = {
+            **get_mapping(made, "spec"),
+            **{member: live_object["spec"].get(member) for member in ("clusterIP", "clusterIPs")},
         }
     return made

@@ -12,11 +12,8 @@ from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_REVOKED
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_red, style_yellow
-from countersign.features.undo.cli.history_reader import (
-    HistoryStore,
-    is_name_of_object,
-    read_live_objects,
-)
+from countersign.features.undo.cli.history_reader import HistoryStore, is_name_of_object
+from countersign.features.undo.cli.live_objects import read_live_objects
 from countersign.features.undo.cli.released_volumes import (
     Disk,
     check_has_own_record,

@@ -35,11 +35,8 @@ from countersign.cli.kubectl import (
 )
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import NoTerminalError, Terminal
-from countersign.features.undo.cli.history_reader import (
-    HistoryFilter,
-    HistoryStore,
-    read_live_objects,
-)
+from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.live_objects import try_reading_live_objects
 from countersign.features.undo.history.approved_deletions import (
     ApprovedDeletionScope,
     parse_deletion_scope,
@@ -181,7 +178,7 @@ class DeletionRecord(NamedTuple):
             place = ObjectLocation(group, version, resource, get_namespace(each), get_name(each))
             namespace_uid = get_string(self.details, "namespace", "uid")
             entry = HistoryEntry(self.name, at, at, DELETE, place, namespace_uid=namespace_uid)
-            found.append(RecordedChange(entry, {"object": each}))
+            found.append(RecordedChange(entry, {"object": each}, is_from_operator=True))
         return found
 
     def load_changes(self, store: HistoryStore) -> list[RecordedChange]:
@@ -224,11 +221,12 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
     except KubectlError as error:
         if not (error.is_forbidden or error.is_rbac_denial):
             raise
-        if sentences.DENIED_TO_AGENTS in error.answer or fetch_username(cluster).startswith(
-            "system:serviceaccount:"
-        ):
+        ask = f"Ask the person you work for to run: {get_program_name()} {command}"
+        if sentences.DENIED_TO_AGENTS in error.answer:
+            raise CountersignError(f"Agents may not run this command. {ask}") from None
+        if fetch_username(cluster).startswith("system:serviceaccount:"):
             raise CountersignError(
-                f"Agents may not run this command. Ask the person you work for to run: {get_program_name()} {command}"
+                f"{error.answer.splitlines()[-1]}\nAgents may not run this command. {ask}"
             ) from None
         if error.is_rbac_denial:
             raise CountersignError(
@@ -276,7 +274,7 @@ def find_newest_deletion_record(
 ) -> DeletionRecord | None:
     """The record of the latest deletion of the object with this name, by approval or as own work.
 
-    Raises CountersignError for a namespace from which nothing was deleted.
+    Raises KubectlError.
     """
     found = [
         each
@@ -287,14 +285,10 @@ def find_newest_deletion_record(
         return None
     unmade = find_approved_but_unexecuted_deletions(cluster, found)
     made = [each for each in found if each.name not in unmade]
-    if not made and not found[0].is_namespace:
-        # The deletion never happened, but the history may have another change to undo, such as an
-        # approved scale to zero
-        return None
     if not made:
-        raise CountersignError(
-            f"Nothing was deleted: {found[0].target_description} still exists. To list what was changed in it, run: {get_program_name()} changes -n {found[0].display_name}"
-        )
+        # The deletion never happened, but the history may have another change, such as an approved
+        # scale to zero
+        return None
     if made[1:]:
         older = ", ".join(
             f"{each.name} ({get_string(each.details, 'approved')})" for each in made[1:]
@@ -363,7 +357,8 @@ def _has_deletion_removed_any_object(
         for each in deletion_record.load_changes(HistoryStore(cluster))
         if each.entry.place.qualified_resource not in ("namespaces", CLAIMS)
     ]
-    steps = plan_undo(changes, read_live_objects(cluster, (each.entry.place for each in changes)))
+    live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
+    steps = plan_undo(changes, live.found, live.errors)
     gone = (
         UndoAction.RESTORE,
         UndoAction.CANNOT,

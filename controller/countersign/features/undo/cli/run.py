@@ -2,18 +2,22 @@
 old volumes, and all other objects.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
 from countersign.api.names import ANNOTATION_CREATED_BY, OWN_WORK_PREFIX, PERSON_PREFIX
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.terminal import Terminal, style_yellow
-from countersign.features.undo.cli.history_reader import (
-    HistoryStore,
+from countersign.features.undo.cli.data_owners import spare_owners_of_pvcs
+from countersign.features.undo.cli.history_reader import HistoryStore
+from countersign.features.undo.cli.live_objects import (
+    LiveObjects,
     get_object_or_empty,
     list_all_pages,
     read_live_objects,
+    try_reading_live_objects,
 )
 from countersign.features.undo.cli.restore_claims import (
     annotate_restore_namespaces,
@@ -33,9 +37,9 @@ from countersign.features.undo.cli.retained_records import (
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.helm import (
-    adjust_undo_steps_for_helm_release,
-    parse_release_record_name,
-    select_steps_for_new_helm_revisions,
+    adjust_steps_for_release,
+    identify_release,
+    select_new_records,
     skip_reinstalled_releases,
 )
 from countersign.features.undo.history.kinds import CLAIMS
@@ -52,6 +56,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.presentation.change_requests import format_short_duration
 
+_COMING = (*WRITE_ACTIONS, UndoAction.DIFFERS)
 _RETRY_REMEDY = "Use `kubectl describe` to see what blocks the deletion, such as a finalizer. Then run the same command again."
 
 
@@ -147,6 +152,37 @@ def _check_no_pod_uses_pvcs(cluster: KubectlClient, pvcs: Iterable[ObjectLocatio
                 )
 
 
+def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
+    """What remains to do for a step that was executed."""
+    found = live.found[step.place]
+    if step.place in live.errors:
+        return step.skip_with_reason(f"it cannot be read: {live.errors[step.place]}")
+    if found is None:
+        return step.skip_with_reason(
+            "you do not have permission to read it. Ask a cluster administrator to run the same command"
+        )
+    if step.action is UndoAction.DELETE:
+        if get_uid(found) == get_uid(step.live) and not is_terminating(found):
+            return step.skip_with_reason(
+                "it still exists after its deletion. Run the same command again"
+            )
+        return step._replace(action=UndoAction.NOTHING, left="")
+    after = plan_undo_step(step.load_changes, found)
+    is_created = step.action is UndoAction.RESTORE and after.action is UndoAction.DIFFERS
+    if is_created and has_all_wanted_fields(step.place, step.wanted, found):
+        action = UndoAction.STAYS if step.left else UndoAction.NOTHING
+        return after._replace(action=action, left=step.left)
+    if step.action is UndoAction.REPLACE and after.action is UndoAction.DIFFERS:
+        return after.skip_with_reason(
+            "it differs from its previous version after it was written. If a controller or an admission webhook changes it, fix it there"
+        )
+    if after.action in WRITE_ACTIONS and after.action is not UndoAction.FINISH:
+        return after.skip_with_reason(
+            "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"
+        )
+    return after
+
+
 class UndoRun:
     """Plans, executes and verifies one undo. It is given all deletion records, newest first. The
     methods raise CountersignError.
@@ -172,66 +208,36 @@ class UndoRun:
         self._now = now
 
     def plan_steps(self, changes: Sequence[RecordedChange]) -> list[UndoStep]:
-        live = read_live_objects(self._cluster, (each.entry.place for each in changes))
-        steps = plan_undo(changes, live, created=self._wishes.created, replace=self._wishes.replace)
-        releases = {
-            (each.place.namespace, parse_release_record_name(each.place.name)[0]): each.place
-            for each in select_steps_for_new_helm_revisions(steps)
-        }
-        for (_, release), record in releases.items():
-            try:
-                found = list(
-                    list_all_pages(
-                        self._cluster, record.collection_path, f"owner=helm,name={release}"
-                    )
-                )
-            except KubectlError as error:
-                if not error.is_forbidden:
-                    raise
-                found = []
-            steps = adjust_undo_steps_for_helm_release(steps, record, found)
-        return skip_reinstalled_releases(steps)
+        live = try_reading_live_objects(self._cluster, (each.entry.place for each in changes))
+        steps = plan_undo(
+            changes,
+            live.found,
+            live.errors,
+            created=self._wishes.created,
+            replace=self._wishes.replace,
+        )
+        steps = list(map(identify_release, steps))
+        for record in {each.release: each for each in select_new_records(steps)}.values():
+            steps = adjust_steps_for_release(steps, record, self._list_release_records(record))
+        return spare_owners_of_pvcs(self._cluster, skip_reinstalled_releases(steps))
+
+    def _list_release_records(self, record: UndoStep) -> list[JsonObject] | None:
+        """None if they cannot be read."""
+        if record.error:
+            return None
+        selector = f"owner=helm,name={record.release.partition('/')[2]}"
+        try:
+            return list(list_all_pages(self._cluster, record.place.collection_path, selector))
+        except KubectlError:
+            return None
 
     def verify_steps(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Reads the objects again, and returns for each step what still remains to do."""
         # Also re-read objects that differed from their saved version: such a PVC may since have
         # been bound to its old volume.
-        written = {
-            each.place for each in steps if each.action in (*WRITE_ACTIONS, UndoAction.DIFFERS)
-        }
-        live = read_live_objects(self._cluster, written)
-
-        def verify_step(step: UndoStep) -> UndoStep:
-            if (found := live[step.place]) is None:
-                return step.skip_with_reason(
-                    "you do not have permission to read it. Ask a cluster administrator to run the same command"
-                )
-            if step.action is UndoAction.DELETE:
-                if found and get_uid(found) == get_uid(step.live) and not is_terminating(found):
-                    return step.skip_with_reason(
-                        "it still exists after its deletion. Run the same command again"
-                    )
-                return step._replace(action=UndoAction.NOTHING, left="")
-            after = (
-                plan_undo_step(step.load_changes, found)
-                if step.load_changes
-                else step._replace(action=UndoAction.NOTHING)
-            )
-            is_created = step.action is UndoAction.RESTORE and after.action is UndoAction.DIFFERS
-            if is_created and has_all_wanted_fields(step.place, step.wanted, found):
-                action = UndoAction.STAYS if step.left else UndoAction.NOTHING
-                return after._replace(action=action, left=step.left)
-            if step.action is UndoAction.REPLACE and after.action is UndoAction.DIFFERS:
-                return after.skip_with_reason(
-                    "it differs from its previous version again, probably because a controller changed it. Fix it in that controller's configuration"
-                )
-            if after.action in WRITE_ACTIONS and after.action is not UndoAction.FINISH:
-                return after.skip_with_reason(
-                    "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"
-                )
-            return after
-
-        return [verify_step(each) if each.place in written else each for each in steps]
+        written = {each.place for each in steps if each.action in _COMING}
+        live = try_reading_live_objects(self._cluster, written)
+        return [_verify_step(each, live) if each.place in written else each for each in steps]
 
     def execute_steps(
         self, steps: Sequence[UndoStep], approved_deletions: Sequence[DeletionRecord]
@@ -241,6 +247,7 @@ class UndoRun:
         """
         cluster, terminal = self._cluster, self._terminal
         steps = self._wait_for_terminating_objects(steps)
+        steps = self._confirm_recreated_namespaces(steps, approved_deletions)
         restorer = ObjectRestorer(
             cluster,
             terminal,
@@ -250,6 +257,17 @@ class UndoRun:
             accept_loss=self._wishes.accept_loss,
         )
         namespaces = self._ensure_namespaces(restorer, steps, approved_deletions)
+        missing = {name for name, uid in namespaces.items() if not uid}
+        if any(missing.intersection(each.namespaces) for each in approved_deletions):
+            raise CountersignError(
+                "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
+            )
+        steps = [
+            each.skip_with_reason("its namespace could not be created")
+            if each.place.namespace in missing
+            else each
+            for each in steps
+        ]
         for record in approved_deletions:
             annotate_restore_namespaces(cluster, record, namespaces)
         written = {get_uid(each.live) for each in steps if each.action in WRITE_ACTIONS}
@@ -341,24 +359,32 @@ class UndoRun:
 
     def _wait_for_terminating_objects(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Waits until the terminating objects are gone, so that their names are free. Returns the
-        updated steps.
+        updated steps, which skip the objects that stay.
         """
         ending = {each.place for each in steps if each.action is UndoAction.RESTORE and each.live}
-        what = (
-            f"the deletion of {', '.join(sorted(each.display_name for each in ending))} is complete"
-        )
-        wait_until(
-            self._terminal,
-            lambda: (
-                not any(
-                    each and is_terminating(each)
-                    for each in read_live_objects(self._cluster, ending).values()
-                )
-            ),
-            what,
-            _RETRY_REMEDY,
-        )
-        return [each._replace(live={}) if each.place in ending else each for each in steps]
+        stuck = set(ending)
+
+        def are_gone() -> bool:
+            for place, found in try_reading_live_objects(self._cluster, stuck).found.items():
+                if not (found and is_terminating(found)):
+                    stuck.remove(place)
+            return not stuck
+
+        names = ", ".join(sorted(each.display_name for each in ending))
+        with suppress(CountersignError):
+            wait_until(self._terminal, are_gone, f"the deletion of {names} is complete", "")
+        why = f"it is still terminating after two minutes. {_RETRY_REMEDY.removesuffix('.')}"
+        steps = [each._replace(live={}) if each.place in ending else each for each in steps]
+        return [each.skip_with_reason(why) if each.place in stuck else each for each in steps]
+
+    def _read_namespaces(
+        self, steps: Sequence[UndoStep], approved_deletions: Sequence[DeletionRecord]
+    ) -> Mapping[ObjectLocation, JsonObject | None]:
+        """The namespaces into which something is restored."""
+        names = {each.place.effective_namespace for each in steps if each.action in _COMING}
+        names.update(*(each.namespaces for each in approved_deletions))
+        places = [ObjectLocation("", "v1", "namespaces", "", name) for name in names if name]
+        return dict(sorted(read_live_objects(self._cluster, places).items()))
 
     def _ensure_namespaces(
         self,
@@ -366,46 +392,60 @@ class UndoRun:
         steps: Sequence[UndoStep],
         approved_deletions: Sequence[DeletionRecord],
     ) -> dict[str, str]:
-        """The UIDs, by name, of the namespaces into which something is restored.
-
-        Missing namespaces are created.
+        """Creates the missing namespaces into which something is restored. Returns the UIDs of all
+        of them by name, with "" for one that could not be created.
         """
-        coming = [each for each in steps if each.action in (*WRITE_ACTIONS, UndoAction.DIFFERS)]
-        names = {each.place.effective_namespace for each in coming} | {
-            name for each in approved_deletions for name in each.namespaces
-        }
-        places = [
-            ObjectLocation("", "v1", "namespaces", "", name) for name in sorted(names) if name
-        ]
-        found, own = read_live_objects(self._cluster, places), {each.place: each for each in coming}
-        for place, there in found.items():
-            if there and not (self._wishes.into_existing or self._wishes.replace):
-                self._confirm_if_namespace_recreated(
-                    there, [each for each in coming if each.place.namespace == place.name]
-                )
+        found = self._read_namespaces(steps, approved_deletions)
+        own = {each.place: each for each in steps if each.action in _COMING}
         bare = {"apiVersion": "v1", "kind": "Namespace"}
         restorer.apply_undo_steps(
             own.get(place) or UndoStep(UndoAction.RESTORE, place, (), bare, {})
-            for place in places
+            for place in found
             if not found[place]
         )
-        if restorer.failed:
-            raise CountersignError(
-                "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
-            )
-        return {
-            place.name: get_uid(found[place] or get_object_or_empty(self._cluster, place.api_path))
-            for place in places
-        }
+        uids = dict.fromkeys((place.name for place in found), "")
+        for place in found.keys() - restorer.failed:
+            namespace = found[place] or get_object_or_empty(self._cluster, place.api_path)
+            uids[place.name] = get_uid(namespace)
+        return uids
 
-    def _confirm_if_namespace_recreated(
+    def _confirm_recreated_namespaces(
+        self, steps: Sequence[UndoStep], approved_deletions: Sequence[DeletionRecord]
+    ) -> list[UndoStep]:
+        """Asks before restoring data into a namespace that has been created since. If the user
+        declines, the steps that concern the old namespace are skipped. An approved deletion is
+        restored as a whole, so it raises CountersignError instead.
+        """
+        if self._wishes.into_existing or self._wishes.replace:
+            return list(steps)
+        declined: set[ObjectLocation] = set()
+        for place, namespace in self._read_namespaces(steps, approved_deletions).items():
+            if not namespace or not (older := self._find_objects_older_than(namespace, steps)):
+                continue
+            self._terminal.print_line(style_yellow(_describe_new_namespace(namespace, self._now)))
+            try:
+                require_confirmation(
+                    self._terminal,
+                    "Everyone with access to the new namespace will be able to read the restored data. Restore into it?",
+                    "--into-existing",
+                )
+            except CountersignError:
+                if any(place.name in each.namespaces for each in approved_deletions):
+                    raise
+                declined |= older
+        why = "its namespace has been created again. To restore into it, add --into-existing"
+        return [each.skip_with_reason(why) if each.place in declined else each for each in steps]
+
+    def _find_objects_older_than(
         self, namespace: JsonObject, steps: Sequence[UndoStep]
-    ) -> None:
-        """Asks before restoring data into a namespace that somebody has created since the deletion."""
-        uid, created = (
-            get_uid(namespace),
-            parse_time(get_string(namespace, "metadata", "creationTimestamp")),
-        )
+    ) -> set[ObjectLocation]:
+        """The objects of an earlier namespace of this name, unless an undo into the new one has
+        already begun.
+        """
+        uid = get_uid(namespace)
+        if any(uid in each.restore_namespace_uids for each in self._deletion_records):
+            return set()
+        created = parse_time(get_string(namespace, "metadata", "creationTimestamp"))
         # An object saved in a deletion record has no namespace UID, so use the UID of the deleted
         # namespace that the record names.
         targets = {
@@ -413,26 +453,18 @@ class UndoRun:
             for each in self._deletion_records
             if each.is_namespace
         }
-        before = [
-            (entry.namespace_uid or targets.get(entry.name), entry.at)
-            for entry in (each.load_changes[-1].entry for each in steps)
-        ]
-        if any(old != uid if old else created > at for old, at in before) and not any(
-            uid in each.restore_namespace_uids for each in self._deletion_records
-        ):
-            creator = (
-                get_string(
-                    namespace, "metadata", "annotations", ANNOTATION_CREATED_BY
-                ).removeprefix(PERSON_PREFIX)
-                or "Somebody"
-            )
-            self._terminal.print_line(
-                style_yellow(
-                    f"{creator} created a new namespace named {get_name(namespace)} {format_short_duration(self._now - created)} ago. It is not the namespace that was deleted."
-                )
-            )
-            require_confirmation(
-                self._terminal,
-                "Everyone with access to the new namespace will be able to read the restored data. Restore into it?",
-                "--into-existing",
-            )
+        older = set()
+        for step in steps:
+            if step.action in _COMING and step.place.namespace == get_name(namespace):
+                entry = step.load_changes[-1].entry
+                old_uid = entry.namespace_uid or targets.get(entry.name)
+                if old_uid != uid if old_uid else created > entry.at:
+                    older.add(step.place)
+        return older
+
+
+def _describe_new_namespace(namespace: JsonObject, now: datetime) -> str:
+    annotation = get_string(namespace, "metadata", "annotations", ANNOTATION_CREATED_BY)
+    creator = annotation.removeprefix(PERSON_PREFIX) or "Somebody"
+    age = now - parse_time(get_string(namespace, "metadata", "creationTimestamp"))
+    return f"{creator} created a new namespace named {get_name(namespace)} {format_short_duration(age)} ago. It is not the namespace that was deleted."

@@ -3,6 +3,8 @@ from the history.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from datetime import timedelta
+from typing import Final
 
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.history_reader import (
@@ -11,24 +13,26 @@ from countersign.features.undo.cli.history_reader import (
     HistoryFilter,
     HistoryStore,
     is_name_of_object,
-    read_live_objects,
 )
+from countersign.features.undo.cli.live_objects import try_reading_live_objects
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     get_existing_objects,
     has_released_volume,
 )
-from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import (
     RecordedChange,
     select_changes_persisted_by_api_server,
 )
-from countersign.features.undo.history.helm import belongs_to_release, find_helm_upgrades
+from countersign.features.undo.history.helm import find_helm_upgrades, parse_record_name
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.features.undo.history.plan import UndoAction, UndoStep, group_changes_by_object
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
+
+_LONGEST_UPGRADE: Final = timedelta(days=1)
 
 
 def load_deletion_changes(
@@ -60,6 +64,24 @@ def load_deletion_changes(
     )
 
 
+def find_approved_deletions_among(
+    records: Sequence[DeletionRecord], changes: Sequence[RecordedChange]
+) -> list[DeletionRecord]:
+    """The approved deletions whose targets the selected changes deleted."""
+    gone = {
+        each.entry.uid
+        for each in changes
+        if each.entry.operation == DELETE and each.selected and not each.undone
+    }
+    return [
+        each
+        for each in records
+        if each.approved_deletion
+        and not each.approved_deletion.unused
+        and get_string(each.target, "uid") in gone
+    ]
+
+
 def find_deleted_objects_not_in_history(
     cluster: KubectlClient,
     approved_deletions: Sequence[DeletionRecord],
@@ -79,9 +101,9 @@ def find_deleted_objects_not_in_history(
     } - known
     return [
         UndoStep(UndoAction.CANNOT, place, (), {}, {}).skip_with_reason(
-            "its deletion is missing from the history. Recreate it from your own manifests or backups"
+            "the history has no copy of it. Unless it still exists, recreate it from your own manifests or backups"
         )
-        for place, found in read_live_objects(cluster, places).items()
+        for place, found in try_reading_live_objects(cluster, places).found.items()
         if not found
     ]
 
@@ -118,7 +140,7 @@ def select_changes_to_undo(
             )
     if not history_filter.names or history_filter.by or history_filter.since:
         return changes
-    live = read_live_objects(cluster, (each.entry.place for each in changes))
+    live = try_reading_live_objects(cluster, (each.entry.place for each in changes)).found
     latest = {
         (name, each.entry.place.display_name): each.entry.name
         for some in group_changes_by_object(changes)
@@ -138,28 +160,38 @@ def select_changes_to_undo(
 def expand_to_whole_helm_upgrades(
     store: HistoryStore,
     steps: Sequence[UndoStep],
-    changes: Sequence[RecordedChange],
     plan_steps: Callable[[Sequence[RecordedChange]], list[UndoStep]],
 ) -> list[UndoStep]:
-    """Widens a selection that covers only part of a Helm upgrade to the whole upgrade.
-
-    Otherwise Helm's release records and the objects would disagree.
+    """Widens a selection that covers only part of a Helm upgrade to the whole upgrade, also beyond
+    `--since` and `-n`. Otherwise Helm's release records and the objects would disagree.
     """
-    names = {each.entry.name for each in changes if each.selected}
-    records, more = [], set()
-    for record, during in find_helm_upgrades(store.listed_entries):
-        if not names.isdisjoint(during) and any(belongs_to_release(each, record) for each in steps):
-            records.append(record)
+    selected: dict[str, set[str]] = {}
+    times = []
+    for step in (each for each in steps if each.release):
+        for change in step.load_changes:
+            selected.setdefault(step.release, set()).add(change.entry.name)
+            times.append(change.entry.at)
+    if not selected:
+        return list(steps)
+    listed = store.list_entries(HistoryFilter(since=min(times) - _LONGEST_UPGRADE))
+    entries = [each for each in listed if not store.get_entry_label(each, LABEL_RUN)]
+    record_changes = store.load_entry_bodies(
+        [each for each in entries if parse_record_name(each.place)[0] in selected]
+    )
+    names = set[str]().union(*selected.values())
+    records = set()
+    more = set()
+    for record, during in find_helm_upgrades(record_changes, entries):
+        if not during.isdisjoint(selected[parse_record_name(record)[0]]):
+            records.add(record)
             more |= during - names
     if not more:
         return list(steps)
+    names |= more
     wider = plan_steps(
-        store.load_all_changes_of_same_objects(
-            [each for each in store.listed_entries if each.name in names | more]
-        )
+        store.load_all_changes_of_same_objects([each for each in listed if each.name in names])
     )
-    of_releases = [
-        each for each in wider if any(belongs_to_release(each, record) for record in records)
-    ]
+    releases = {each.release for each in wider if each.revision and each.place in records}
+    of_releases = [each for each in wider if each.release in releases]
     places = {each.place for each in of_releases}
     return [*of_releases, *(each for each in steps if each.place not in places)]

@@ -3,31 +3,34 @@ approval.
 """
 
 import shlex
-from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import cached_property
 from typing import Final
 
-from countersign.api.names import (
-    ANNOTATION_DISCARD,
-    ANNOTATION_REVOKED,
-    ANNOTATION_UNDONE,
-)
+from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_REVOKED, ANNOTATION_UNDONE
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient, run_concurrently
 from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
-from countersign.features.undo.cli.approved_changes import (
-    describe_who_approved_changes,
-    list_executed_requests,
-)
+from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.history_reader import (
     HistoryFilter,
     HistoryStore,
+    UnknownNameError,
     add_history_filter_flags,
     is_name_of_object,
 )
-from countersign.features.undo.cli.report import list_kinds_not_saved_for_undo, report_undo_result
+from countersign.features.undo.cli.namespace_advice import (
+    advise_on_namespace,
+    describe_contents_of_namespace,
+    describe_other_deletions,
+)
+from countersign.features.undo.cli.plan_output import (
+    describe_who_approved_undone_changes,
+    print_restore_plan,
+    print_steps,
+)
+from countersign.features.undo.cli.report import report_undo_result
 from countersign.features.undo.cli.restore_claims import find_deleted_pvcs_needed_by_steps
 from countersign.features.undo.cli.restore_released import restore_disks, select_disks_to_restore
 from countersign.features.undo.cli.retained_records import (
@@ -38,7 +41,6 @@ from countersign.features.undo.cli.retained_records import (
     find_approved_but_unexecuted_deletions,
     find_newest_deletion_record,
     format_volume_count_and_size,
-    format_volume_lines,
     get_volumes_of_deletion_records,
     has_released_volume,
     list_deletion_records,
@@ -53,26 +55,21 @@ from countersign.features.undo.cli.run import (
 )
 from countersign.features.undo.cli.selection import (
     expand_to_whole_helm_upgrades,
+    find_approved_deletions_among,
     find_deleted_objects_not_in_history,
     load_deletion_changes,
     select_changes_to_undo,
 )
-from countersign.features.undo.history.entry import DELETE, ObjectLocation
-from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import describe_role_binding
-from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoAction, UndoStep
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.helm import skip_with_whole_upgrades
+from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoStep
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import get_list, get_string
+from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time, render_time
 from countersign.presentation.change_requests import format_short_duration
 
-_STEP_NAMES: Final = {
-    UndoAction.FINISH: "resume restore",
-    UndoAction.STAYS: "skip",
-    UndoAction.DIFFERS: "name conflict",
-    UndoAction.CANNOT: "cannot undo",
-}
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
   {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
@@ -109,7 +106,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         ),
         (
             ["--privileged"],
-            "do not ask before writing privileged objects that agents may not write themselves",
+            "do not ask before writing roles, bindings and other objects that could give somebody more permissions",
         ),
         (
             ["--accept-loss"],
@@ -190,133 +187,218 @@ def undo_changes(
     terminal: Terminal,
     history_filter: HistoryFilter,
     now: datetime,
-    undo_options: UndoOptions,
+    options: UndoOptions,
 ) -> int:
-    """Finds the changes, checks that the user may undo them, shows the steps and asks for
-    confirmation, then executes the steps.
+    """Undoes the retained disks, the deletion, or the changes that the filter names.
 
     Returns exit status 1 if something could not be restored. Raises CountersignError.
     """
-    from countersign.features.undo.cli.history_health import read_history_write_error  # noqa: PLC0415  # Imported lazily for a fast start
-
-    # Step 1: find the changes
-    deletion_records, store = run_concurrently(
+    records, store = run_concurrently(
         lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
     )
-    is_one = len(history_filter.names) == 1 and not (history_filter.by or history_filter.since)
-    record = None
-    if is_one:
-        wanted = f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/")
-        disks = select_disks_to_restore(
-            cluster, terminal, deletion_records, wanted, now, may_ask=not undo_options.yes
-        )
-        if disks:
-            return restore_disks(
-                cluster, terminal, store, deletion_records, disks, undo_options, now
-            )
-        record = find_newest_deletion_record(cluster, terminal, deletion_records, wanted)
-    if record and record.approved_deletion and not store.namespace:
-        store.use_history_left_by_helm_rollback(record.own_namespace)
-    if record and ANNOTATION_DISCARD in record.annotations:
-        raise CountersignError(
-            f"Cannot restore {record.target_description}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
-        )
-    called = {each.name: each.display_name for each in deletion_records}
-    chosen = (
-        []
-        if record
-        else select_changes_to_undo(
-            cluster,
-            store,
-            history_filter._replace(
-                names=[called.get(name, name) for name in history_filter.names]
-            ),
-        )
-    )
-    gone = {
-        each.entry.uid
-        for each in chosen
-        if each.entry.operation == DELETE and each.selected and not each.undone
-    }
-    signed = (
-        [record]
-        if record
-        else [
-            each
-            for each in deletion_records
-            if each.approved_deletion
-            and not each.approved_deletion.unused
-            and get_string(each.target, "uid") in gone
-        ]
-    )
-    for each in signed:
-        # Step 2: a dry run checks the user's permission
-        annotate_deletion_record(
-            cluster, each, {ANNOTATION_REVOKED: render_time(now)}, dry_run=True
-        )
-        wait_until_deleted(cluster, terminal, each)
-    volumes = get_volumes_of_deletion_records(cluster, deletion_records)
-    of_records = [
-        change for each in signed for change in load_deletion_changes(cluster, store, each, volumes)
-    ]
-    changes = list(
-        {
-            (each.entry.name, each.entry.place): each
-            for each in sorted([*chosen, *of_records], key=lambda each: each.selected)
-        }.values()
-    )
-    if fault := read_history_write_error(cluster):
-        terminal.print_line(style_yellow(fault))
-    if not (record or changes):
-        terminal.print_line(store.suggest_matching_filters())
-        return 0
-    run = UndoRun(cluster, terminal, deletion_records, undo_options, now, store)
-    steps = run.plan_steps(changes)
-    steps = (
-        expand_to_whole_helm_upgrades(store, steps, changes, run.plan_steps)
-        if not record
-        else steps
-    )
-    steps += find_deleted_objects_not_in_history(cluster, signed, changes)
-    steps += run.plan_steps(find_deleted_pvcs_needed_by_steps(deletion_records, volumes, steps))
-    for name in undo_options.without:
-        if not any(is_name_of_object(name, each.place) for each in steps):
+    undo = _Undo(cluster, terminal, store, records, options, now)
+    if len(history_filter.names) != 1 or history_filter.by or history_filter.since:
+        return undo.revert_changes(history_filter)
+    name = f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/")
+    disks = select_disks_to_restore(cluster, terminal, records, name, now, may_ask=not options.yes)
+    if disks:
+        return restore_disks(cluster, terminal, store, records, disks, options, now)
+    if record := find_newest_deletion_record(cluster, terminal, records, name):
+        return undo.restore_deletion(record)
+    for unused in records:
+        if unused.is_namespace and name in (unused.name, unused.display_name):
             raise CountersignError(
-                f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: `{get_program_name()} changes` lists the objects."
+                f"Nothing was deleted with the approval for {unused.target_description}, or it is restored. {advise_on_namespace(unused.display_name)}"
             )
-    steps = [
-        each
-        for each in steps
-        if not any(is_name_of_object(name, each.place) for name in undo_options.without)
-    ]
-    lost_data = _list_lost_data(steps, signed)
-    if record:  # Step 3: show the steps and ask for confirmation
-        terminal.print_line(style_bold(f"Restore {record.target_description}"))
-        when = describe_time_since_deletion(
-            record, (each.entry for each in of_records), volumes, now
+    try:
+        status = undo.revert_changes(history_filter)
+    except UnknownNameError:
+        if advice := describe_contents_of_namespace(store, records, name):
+            raise CountersignError(
+                f"There is no deletion of a namespace {name} to undo. {advice}"
+            ) from None
+        raise
+    if advice := describe_contents_of_namespace(store, records, name):
+        terminal.print_line(f"This command concerned only the object {name} itself. {advice}")
+    return status
+
+
+class _Undo:
+    """Finds the changes, plans their steps, asks, and then executes the steps. `records` are all
+    deletion records, newest first. The methods raise CountersignError.
+    """
+
+    def __init__(
+        self,
+        cluster: KubectlClient,
+        terminal: Terminal,
+        store: HistoryStore,
+        records: Sequence[DeletionRecord],
+        options: UndoOptions,
+        now: datetime,
+    ) -> None:
+        self._cluster = cluster
+        self._terminal = terminal
+        self._store = store
+        self._records = records
+        self._options = options
+        self._now = now
+        self._run = UndoRun(cluster, terminal, records, options, now, store)
+
+    def restore_deletion(self, record: DeletionRecord) -> int:
+        if ANNOTATION_DISCARD in record.annotations:
+            raise CountersignError(
+                f"Cannot restore {record.target_description}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
+            )
+        if record.approved_deletion and not self._store.namespace:
+            self._store.use_history_left_by_helm_rollback(record.own_namespace)
+        self._check_permission(record)
+        wait_until_deleted(self._cluster, self._terminal, record)
+        changes = self._add_changes_of_deletions([], [record])
+        self._print_warnings()
+        steps = self._complete_steps(self._run.plan_steps(changes), changes, [record])
+        entries = (each.entry for each in changes)
+        age = describe_time_since_deletion(record, entries, self._volumes, self._now)
+        print_restore_plan(self._terminal, record, steps, age, _list_lost_data(steps, [record]))
+        status = self._confirm_and_execute(steps, [record], record)
+        if rest := describe_other_deletions(self._cluster, self._store, record):
+            self._terminal.print_line(style_yellow(rest))
+        return status
+
+    def revert_changes(self, history_filter: HistoryFilter) -> int:
+        called = {each.name: each.display_name for each in self._records}
+        names = [called.get(name, name) for name in history_filter.names]
+        chosen = select_changes_to_undo(
+            self._cluster, self._store, history_filter._replace(names=names)
         )
-        terminal.print_titled_rows(_build_restore_summary(record, steps, when, lost_data))
-    _print_steps(
-        terminal,
-        [
-            each
+        deletions = []
+        unfinished: dict[ObjectLocation, str] = {}
+        for record in find_approved_deletions_among(self._records, chosen):
+            self._check_permission(record)
+            try:
+                wait_until_deleted(self._cluster, self._terminal, record)
+            except CountersignError as error:
+                uid = get_string(record.target, "uid")
+                for entry in (each.entry for each in chosen):
+                    if uid in (entry.uid, entry.namespace_uid):
+                        unfinished[entry.place] = str(error).removesuffix(".")
+            else:
+                deletions.append(record)
+        changes = self._add_changes_of_deletions(chosen, deletions)
+        self._print_warnings()
+        if not changes:
+            self._terminal.print_line(self._store.suggest_matching_filters())
+            return 0
+        steps = self._run.plan_steps(changes)
+        steps = expand_to_whole_helm_upgrades(self._store, steps, self._run.plan_steps)
+        steps = [
+            each.skip_with_reason(unfinished[each.place]) if each.place in unfinished else each
             for each in steps
-            if not record or each.action is not UndoAction.RESTORE or _format_step_note(each)
-        ],
-        {} if record else _describe_who_approved_undone_changes(cluster, steps, deletion_records),
-    )
-    if not record and not any(each.action in WRITE_ACTIONS for each in steps):
-        terminal.print_line(
+        ]
+        steps = self._complete_steps(steps, changes, deletions)
+        approvals = describe_who_approved_undone_changes(self._cluster, steps, self._records)
+        print_steps(self._terminal, steps, approvals)
+        if any(each.action in WRITE_ACTIONS for each in steps):
+            return self._confirm_and_execute(steps, deletions, None)
+        self._terminal.print_line(
             "Nothing was changed: none of the selected objects needs a step that undo can take."
         )
-        return report_undo_result(terminal, run, steps, steps, set(), None)
-    if not undo_options.yes:
-        require_confirmation(terminal, "Restore it?" if record else "Undo these changes?", "--yes")
-    if not undo_options.privileged:
-        _confirm_restoring_privileged_objects(cluster, terminal, steps, signed)
-    failed = run.execute_steps(steps, signed)  # Step 4: execute the steps
-    rechecked = run.verify_steps(steps)
-    return report_undo_result(terminal, run, steps, rechecked, failed, record, lost_data=lost_data)
+        return report_undo_result(self._terminal, self._run, steps, steps, set(), None)
+
+    @cached_property
+    def _volumes(self) -> Mapping[str, JsonObject]:
+        return get_volumes_of_deletion_records(self._cluster, self._records)
+
+    def _check_permission(self, record: DeletionRecord) -> None:
+        revoked = {ANNOTATION_REVOKED: render_time(self._now)}
+        annotate_deletion_record(self._cluster, record, revoked, dry_run=True)
+
+    def _add_changes_of_deletions(
+        self, chosen: Sequence[RecordedChange], deletions: Sequence[DeletionRecord]
+    ) -> list[RecordedChange]:
+        """A change that is loaded twice counts once, as selected if either copy is."""
+        changes = list(chosen)
+        for record in deletions:
+            changes += load_deletion_changes(self._cluster, self._store, record, self._volumes)
+        changes.sort(key=lambda each: each.selected)
+        return list({(each.entry.name, each.entry.place): each for each in changes}.values())
+
+    def _print_warnings(self) -> None:
+        from countersign.features.undo.cli.history_health import read_history_write_error  # noqa: PLC0415  # Imported lazily for a fast start
+
+        warnings = [read_history_write_error(self._cluster), self._store.describe_invalid_entries()]
+        for warning in filter(None, warnings):
+            self._terminal.print_line(style_yellow(warning))
+
+    def _complete_steps(
+        self,
+        planned: Sequence[UndoStep],
+        changes: Sequence[RecordedChange],
+        deletions: Sequence[DeletionRecord],
+    ) -> list[UndoStep]:
+        """Adds the objects that the history lacks and the PVCs that the steps need, and leaves out
+        what `--except` names.
+        """
+        steps = [*planned, *find_deleted_objects_not_in_history(self._cluster, deletions, changes)]
+        claims = find_deleted_pvcs_needed_by_steps(self._records, self._volumes, steps)
+        steps += self._run.plan_steps(claims)
+        excepted = set()
+        for name in self._options.without:
+            matching = {each.place for each in steps if is_name_of_object(name, each.place)}
+            if not matching:
+                raise CountersignError(
+                    f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: `{get_program_name()} changes` lists the objects."
+                )
+            excepted |= matching
+        return [each for each in steps if each.place not in excepted]
+
+    def _confirm_and_execute(
+        self,
+        steps: Sequence[UndoStep],
+        deletions: Sequence[DeletionRecord],
+        named: DeletionRecord | None,
+    ) -> int:
+        """`named` is the deletion that the user asked for, if any."""
+        if not self._options.yes:
+            question = "Restore it?" if named else "Undo these changes?"
+            require_confirmation(self._terminal, question, "--yes")
+        if not self._options.privileged:
+            steps = self._confirm_privileged_steps(steps, deletions)
+        failed = self._run.execute_steps(steps, deletions)
+        rechecked = self._run.verify_steps(steps)
+        lost_data = _list_lost_data(steps, deletions)
+        return report_undo_result(
+            self._terminal, self._run, steps, rechecked, failed, named, lost_data=lost_data
+        )
+
+    def _confirm_privileged_steps(
+        self, steps: Sequence[UndoStep], deletions: Sequence[DeletionRecord]
+    ) -> Sequence[UndoStep]:
+        """Asks before the steps that could give somebody more permissions. Unless the user agrees,
+        they are skipped, so that a forged entry does not stop the other steps.
+        """
+        from countersign.features.undo.cli.privilege_check import find_privileged_steps  # noqa: PLC0415  # Imported lazily: it is slow to load
+
+        writes = [each for each in steps if each.action in WRITE_ACTIONS]
+        found = find_privileged_steps(self._cluster, writes, deletions, self._store.own_namespaces)
+        if not found:
+            return steps
+        listed = ", ".join(f"{place.display_name} ({why})" for place, why in found.items())
+        self._terminal.print_line(
+            style_yellow(
+                f"This undo would use your permissions to write privileged objects: {listed}."
+            ),
+            f"\nAn agent could have forged their history entries. Review each one first: {get_program_name()} changes KIND/NAME -n NAMESPACE",
+        )
+        question = "Have you checked that their previous versions are legitimate, and do you want to write them?"
+        try:
+            require_confirmation(self._terminal, question, "--privileged")
+        except CountersignError:
+            why = "it is privileged. If its previous version is legitimate, add --privileged"
+            steps = skip_with_whole_upgrades(steps, found, why)
+            if not any(each.action in WRITE_ACTIONS for each in steps):
+                raise
+        return steps
 
 
 def _list_lost_data(steps: Sequence[UndoStep], deletions: Sequence[DeletionRecord]) -> list[str]:
@@ -325,155 +407,3 @@ def _list_lost_data(steps: Sequence[UndoStep], deletions: Sequence[DeletionRecor
     from countersign.features.undo.cli.lost_data import list_lost_data  # noqa: PLC0415  # Imported lazily: it is slow to load
 
     return list_lost_data(steps)
-
-
-def _build_restore_summary(
-    deletion_record: DeletionRecord,
-    steps: Sequence[UndoStep],
-    deletion_age: str,
-    lost_data: Sequence[str],
-) -> Iterator[tuple[str, Sequence[Part]]]:
-    volumes = get_list(deletion_record.details, "volumes")
-    coming = (
-        each
-        for each in steps
-        if each.action is UndoAction.RESTORE
-        and each.place.qualified_resource not in ("namespaces", CLAIMS)
-    )
-    counted = ", ".join(
-        f"{kind}: {count}"
-        for kind, count in sorted(
-            Counter(get_string(each.wanted, "kind") for each in coming).items()
-        )
-    )
-    own = {get_string(each, "claim") for each in volumes}
-    others = [
-        f"PVC {each.place.namespaced_name}"
-        for each in steps
-        if each.place.qualified_resource == CLAIMS and each.place.namespaced_name not in own
-    ]
-    yield "Deleted", [f"{deletion_age} by {get_string(deletion_record.details, 'requester')}"]
-    yield (
-        "Approved by",
-        [
-            ", ".join(get_list(deletion_record.details, "signers"))
-            or "nobody (own work needs no approval)"
-        ],
-    )
-    yield (
-        "Restores",
-        [
-            *([format_volume_count_and_size(volumes)] if volumes or not counted else []),
-            *format_volume_lines(volumes),
-            *others,
-            *([counted] if counted else []),
-        ],
-    )
-    yield (
-        "Not restorable",
-        [style_red(each) for each in (*lost_data, *list_kinds_not_saved_for_undo(deletion_record))],
-    )
-    yield "Retained until", [get_string(deletion_record.details, "until")]
-
-
-def _describe_who_approved_undone_changes(
-    cluster: KubectlClient, steps: Sequence[UndoStep], deletion_records: Sequence[DeletionRecord]
-) -> dict[ObjectLocation, str]:
-    """For each step that writes, who approved what it reverses. Raises KubectlError."""
-    writing = [step for step in steps if step.action in WRITE_ACTIONS]
-    reverts = any(step.action is UndoAction.REVERT for step in writing)
-    requests = list_executed_requests(cluster) if reverts else []
-    return {
-        step.place: describe_who_approved_changes(
-            [each.entry for each in step.load_changes], deletion_records, requests
-        )
-        for step in writing
-    }
-
-
-def _format_step_action(step: UndoStep) -> Part:
-    name = _STEP_NAMES.get(step.action, step.action.value)
-    return name if step.action in WRITE_ACTIONS else style_yellow(name)
-
-
-def _format_step_note(step: UndoStep) -> str:
-    is_old_value = step.place.qualified_resource == "secrets" and step.action in (
-        UndoAction.REVERT,
-        UndoAction.REPLACE,
-    )
-    return "; ".join(
-        filter(
-            None,
-            (
-                "restores the Secret's previous value" if is_old_value else "",
-                step.note,
-                describe_role_binding(step.wanted) if step.action in WRITE_ACTIONS else "",
-            ),
-        )
-    )
-
-
-def _print_steps(
-    terminal: Terminal, steps: Sequence[UndoStep], approvals: Mapping[ObjectLocation, str]
-) -> None:
-    rows = [
-        (
-            _format_step_action(each),
-            each.place.display_name,
-            "; ".join(filter(None, (_format_step_note(each), approvals.get(each.place)))),
-        )
-        for each in steps
-        if each.action is not UndoAction.NOTHING
-    ]
-    if rows:
-        terminal.print_table(("STEP", "OBJECT", "NOTE"), rows)
-        terminal.print_line(f"Objects: {len(rows)}.")
-
-
-def _confirm_restoring_privileged_objects(
-    cluster: KubectlClient,
-    terminal: Terminal,
-    steps: Sequence[UndoStep],
-    approved_deletions: Sequence[DeletionRecord],
-) -> None:
-    """Asks before writing objects that agents may not write themselves. Raises CountersignError
-    unless the user agrees.
-    """
-    from countersign.features.undo.history.inventory import (  # noqa: PLC0415  # Imported lazily for a fast start
-        is_object_listed_in_inventory,
-        parse_inventory,
-    )
-
-    # Objects saved in a deletion record need no privilege check, because the operator wrote them.
-    # They are the ones without a username.
-    seen = [each for record in approved_deletions for each in parse_inventory(record.inventory)]
-    user_changes = [
-        each
-        for each in steps
-        if each.action in WRITE_ACTIONS
-        and any(change.entry.username for change in each.load_changes)
-        and not (
-            each.action is UndoAction.RESTORE
-            and is_object_listed_in_inventory(seen, each.place, each.wanted)
-        )
-    ]
-    if not user_changes:
-        return
-    from countersign.features.undo.cli.privilege_check import find_undo_steps_forbidden_to_agents  # noqa: PLC0415  # Imported lazily: it is slow to load
-
-    away = [
-        each.display_name if each.is_namespace else f"{each.resource} {each.display_name}"
-        for each in approved_deletions
-    ]
-    if found := list(find_undo_steps_forbidden_to_agents(cluster, user_changes, away)):
-        terminal.print_line(
-            style_yellow(
-                f"This undo would use your permissions to write privileged objects that agents may not write themselves: {', '.join(found)}."
-            ),
-            f"\nAn agent could have forged their history entries. Review each one first: {get_program_name()} changes KIND/NAME -n NAMESPACE",
-        )
-        require_confirmation(
-            terminal,
-            "Have you checked that their previous versions are legitimate, and do you want to write them?",
-            "--privileged",
-        )

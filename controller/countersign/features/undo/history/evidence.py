@@ -25,7 +25,8 @@ class RecordedChange(NamedTuple):
 
     `selected` is False if the change only serves as evidence about others. `undone` means that an
     earlier undo reverted it, except for `open_fields`. `proven` is False for an update that later
-    states neither prove nor rule out.
+    states neither prove nor rule out. `is_from_operator` means that it comes from a deletion record,
+    which cannot be forged, and not from the history.
     """
 
     entry: HistoryEntry
@@ -34,6 +35,7 @@ class RecordedChange(NamedTuple):
     undone: bool = False
     open_fields: Sequence[str] = ()
     proven: bool = True
+    is_from_operator: bool = False
 
     @property
     def is_fully_undone(self) -> bool:

@@ -188,6 +188,31 @@ def has_value_from_before_change(document: JsonObject, field_change: JsonObject)
     return bool(_get_at_path(document, field_change["path"]) == field_change.get("old", _ABSENT))
 
 
+def rewind_old_value(field: JsonObject, earlier: JsonObject) -> JsonObject:
+    """The field, with the old value that it had before the `earlier` change too.
+
+    Either may be a part of the other: one update changes a limit, and the next removes all limits.
+    """
+    path = field["path"]
+    earlier_path = earlier["path"]
+    if any(_name_step(a) != _name_step(b) for a, b in zip(path, earlier_path, strict=False)):
+        return field
+    if len(earlier_path) <= len(path):
+        old = _get_at_path(earlier.get("old", _ABSENT), path[len(earlier_path) :])
+    else:
+        holder = {"old": deepcopy(field["old"])} if "old" in field else {}
+        revert_field(holder, {**earlier, "path": ["old", *earlier_path[len(path) :]]}, force=True)
+        old = holder.get("old", _ABSENT)
+    if old is _ABSENT:
+        return {"path": path}
+    return {"path": path, "old": old}
+
+
+def _name_step(step: Any) -> Any:
+    """A list item's index is left out, since it differs between updates."""
+    return step if isinstance(step, str) else [step["name"]]
+
+
 def has_value_from_after_change(document: JsonObject, field_change: JsonObject) -> bool:
     return compute_digest(_get_at_path(document, field_change["path"])) == get_string(
         field_change, "became"

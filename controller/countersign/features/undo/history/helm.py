@@ -1,135 +1,226 @@
-"""Keeps Helm's release records consistent with the objects that `undo` restores."""
+"""Keeps Helm's release records consistent with the objects that `undo` restores.
 
+An agent can name and annotate objects as Helm does. So a record counts only by its type and
+contents, and even a real one never makes `undo` delete a kind that may hold data.
+"""
+
+import base64
 import re
-from collections.abc import Iterable, Iterator, Sequence
+import zlib
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import datetime
+from typing import Final
 
 from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
 from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoAction, UndoStep
-from countersign.kube.document import JsonObject, get_name, get_string, get_uid
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_uid,
+    parse_json,
+)
+
+# Helm limits a release's name to 53 characters.
+_RECORD_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
+_SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret, not a password
+_MAX_RELEASE_BYTES: Final = 64 * 1024 * 1024
+_STORAGE_GROUPS: Final = ("snapshot.storage.k8s.io", "objectstorage.k8s.io")
 
 
-def parse_release_record_name(name: str) -> tuple[str, int]:
-    """The release and the revision in the name of a Helm release record; ("", 0) for other names."""
-    found = re.fullmatch(r"sh\.helm\.release\.v1\.(.+)\.v(\d+)", name)
-    return (found[1], int(found[2])) if found else ("", 0)
+def parse_record_name(place: ObjectLocation) -> tuple[str, int]:
+    """The release, as NAMESPACE/NAME, and the revision that a record at this place would have.
+    ("", 0) if Helm would store none there.
+    """
+    found = re.fullmatch(_RECORD_NAME, place.name)
+    if not found or place.qualified_resource not in ("secrets", "configmaps"):
+        return "", 0
+    return f"{place.namespace}/{found[1]}", int(found[2])
 
 
-def belongs_to_release(step: UndoStep, release_record: ObjectLocation) -> bool:
-    release = parse_release_record_name(release_record.name)[0]
-    return (step.place.namespace, parse_release_record_name(step.place.name)[0]) == (
-        release_record.namespace,
-        release,
-    ) or any(
-        [
-            get_string(each, "metadata", "annotations", f"meta.helm.sh/release-{member}")
-            for member in ("name", "namespace")
-        ]
-        == [release, release_record.namespace]
-        for each in (step.live, step.wanted)
-    )
+def is_release_record(place: ObjectLocation, document: JsonObject) -> bool:
+    """Whether the Secret or ConfigMap holds the revision that its name says."""
+    is_secret = place.resource == "secrets"
+    if is_secret and get_string(document, "type") != _SECRET_TYPE:
+        return False
+    try:
+        packed = base64.b64decode(get_string(document, "data", "release"))
+        if is_secret:
+            packed = base64.b64decode(packed)
+        unpacked = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(packed, _MAX_RELEASE_BYTES)
+        release = get_mapping(parse_json(unpacked))
+    except (ValueError, zlib.error):
+        return False
+    return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
+
+
+def identify_release(step: UndoStep) -> UndoStep:
+    """The step with its `release` and `revision`, if its object belongs to Helm.
+
+    A record that cannot be read, or is gone without a copy, counts by its name. Such a record can
+    make `undo` skip a release, but never delete anything.
+    """
+    release, revision = parse_record_name(step.place)
+    if revision:
+        copies = [get_mapping(each.body, "object") for each in step.load_changes]
+        known = next(filter(None, [step.live, *copies]), None)
+        if known is None or is_release_record(step.place, known):
+            return step._replace(release=release, revision=revision)
+    for document in (step.live, step.wanted):
+        annotations = get_mapping(document, "metadata", "annotations")
+        if name := get_string(annotations, "meta.helm.sh/release-name"):
+            namespace = get_string(annotations, "meta.helm.sh/release-namespace")
+            return step._replace(release=f"{namespace}/{name}")
+    return step
 
 
 def find_helm_upgrades(
-    entries: Sequence[HistoryEntry],
+    record_changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
 ) -> Iterator[tuple[ObjectLocation, set[str]]]:
-    """Yield the release record of each Helm upgrade, with the names of the history entries that the
-    same user caused during the upgrade.
-
-    Helm creates the record first, and updates it last.
+    """Yield the record of each upgrade in `record_changes`, with the names of the `entries` that
+    the same user caused during the upgrade.
     """
-    for made in entries:
-        if made.operation == CREATE and parse_release_record_name(made.place.name)[1] > 1:
-            own = [
-                each for each in entries if each.username == made.username and each.at >= made.at
-            ]
-            ends = [each.at for each in own if (each.uid, each.operation) == (made.uid, UPDATE)]
-            yield made.place, {each.name for each in own if each.at <= min(ends, default=made.at)}
+    for change in record_changes:
+        made = change.entry
+        if made.operation != CREATE or parse_record_name(made.place)[1] <= 1:
+            continue
+        end = _find_end_of_upgrade(made, record_changes)
+        during = {
+            each.name
+            for each in entries
+            if each.username == made.username and made.at <= each.at <= (end or each.at)
+        }
+        yield made.place, during
 
 
-def select_steps_for_new_helm_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
-    """The undo steps for the Helm release records that the selected changes created."""
+def _find_end_of_upgrade(
+    made: HistoryEntry, record_changes: Sequence[RecordedChange]
+) -> datetime | None:
+    """Helm creates the record as pending, and updates it before each hook. The upgrade ends with
+    the update that changes its status. None if Helm was stopped before that.
+    """
+    release = parse_record_name(made.place)[0]
+    updates = []
+    for change in sorted(record_changes, key=lambda each: each.entry.at):
+        entry = change.entry
+        if entry.at <= made.at or parse_record_name(entry.place)[0] != release:
+            continue
+        if entry.operation == CREATE:
+            return max(updates, default=entry.at - datetime.resolution)
+        if entry.operation == UPDATE and entry.uid == made.uid:
+            if any(map(_leaves_pending, get_list(change.body, "fields"))):
+                return entry.at
+            if entry.lost:  # Any of the updates whose contents are unknown may be the last.
+                updates.append(entry.at)
+    return max(updates, default=None)
+
+
+def _leaves_pending(field: JsonObject) -> bool:
+    is_status = field["path"] == ["metadata", "labels", "status"]
+    return is_status and get_string(field, "old").startswith("pending-")
+
+
+def select_new_records(steps: Iterable[UndoStep]) -> list[UndoStep]:
+    """The steps for the release records that the selected changes created."""
     return [
         each
         for each in steps
-        if parse_release_record_name(each.place.name)[0]
-        and each.load_changes
-        and each.load_changes[0].entry.operation == CREATE
+        if each.revision and each.load_changes and each.load_changes[0].entry.operation == CREATE
     ]
 
 
-def adjust_undo_steps_for_helm_release(
-    steps: Sequence[UndoStep],
-    release_record: ObjectLocation,
-    live_release_records: Sequence[JsonObject],
+def adjust_steps_for_release(
+    steps: Sequence[UndoStep], record: UndoStep, live_records: Sequence[JsonObject] | None
 ) -> list[UndoStep]:
-    """Adjust the undo steps for the Helm release of `release_record`. `live_release_records` has the release's current
-    records.
+    """Adjust the steps of the release to which the new `record` belongs. `live_records` are the
+    objects with the labels of its records, or None if they cannot be read.
     """
-    release = parse_release_record_name(release_record.name)[0]
-    own = [
-        each
-        for each in select_steps_for_new_helm_revisions(steps)
-        if belongs_to_release(each, release_record)
-    ]
-    first = min(parse_release_record_name(each.place.name)[1] for each in own)
-    uids = {each.load_changes[0].entry.uid for each in own}
-    others = [
-        parse_release_record_name(get_name(each))[1]
-        for each in live_release_records
-        if get_uid(each) not in uids
-    ]
-    if first == 1 and others:
-        why = f"somebody has upgraded the Helm release {release} since"
-        return [
-            each.skip_with_reason(why)
-            if belongs_to_release(each, release_record) and each.action in WRITE_ACTIONS
-            else each
-            for each in steps
-        ]
-    if first > 1 and (not live_release_records or max(others, default=0) > first):
+    own = [each for each in select_new_records(steps) if each.release == record.release]
+    first = min(each.revision for each in own)
+    namespace, _, name = record.release.partition("/")
+    rollback = f"Ask somebody with Helm access to that namespace to run: helm rollback {name} {first - 1} -n {namespace}"
+    if first > 1 and live_records is None:
+        why = f"the records of the Helm release {name} cannot be read. {rollback}"
+        return _skip_release(steps, record.release, why)
+    if _has_later_revision(own, live_records or ()):
         why = (
-            f"the Helm release {release} has a later revision, or you may not read its records. "
-            f"Ask somebody with Helm access to that namespace to run: helm rollback {release} {first - 1} -n {release_record.namespace}"
+            f"the Helm release {name} has a later revision, which is not among the selected changes"
         )
-        return [
-            each.skip_with_reason(why) if belongs_to_release(each, release_record) else each
-            for each in steps
-        ]
+        if first == 1:
+            return _skip_writes_to_releases(steps, {record.release}, why)
+        return _skip_release(steps, record.release, f"{why}. {rollback}")
+    if first == 1 or not any(each.live for each in own):
+        return list(steps)
     return [
-        _plan_deletion_if_created_by_upgrade(each, own)
-        if first > 1 and belongs_to_release(each, release_record)
-        else each
-        for each in steps
+        _plan_deletion_if_new(each) if each.release == record.release else each for each in steps
     ]
+
+
+def _has_later_revision(own: Sequence[UndoStep], live_records: Iterable[JsonObject]) -> bool:
+    uids = {each.load_changes[0].entry.uid for each in own}
+    first = min(each.revision for each in own)
+    for document in live_records:
+        place = own[0].place._replace(name=get_name(document))
+        release, revision = parse_record_name(place)
+        is_later = release == own[0].release and revision > first
+        if is_later and get_uid(document) not in uids and is_release_record(place, document):
+            return True
+    return False
+
+
+def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
+    if step.wanted or not step.live or step.action is not UndoAction.STAYS:
+        return step
+    place = step.place
+    if place.qualified_resource in DATA_HOLDING_KINDS:
+        return step._replace(left="")
+    if step.is_touched and not step.revision:
+        return step
+    if is_custom_resource_group(place.group) or place.group.endswith(_STORAGE_GROUPS):
+        return step._replace(note="it is new, but may hold data. To delete it, add --created")
+    note = f"it is new in the Helm release {step.release}"
+    return step._replace(action=UndoAction.DELETE, note=note, left="")
 
 
 def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Do not restore an uninstalled Helm release if somebody has installed it again since."""
-    taken = [
-        each.place
-        for each in steps
-        if parse_release_record_name(each.place.name)[0] and each.action is UndoAction.DIFFERS
-    ]
+    """Do not restore an uninstalled Helm release if it has been installed again."""
+    taken = {each.release for each in steps if each.revision and each.action is UndoAction.DIFFERS}
     why = (
-        "somebody has reinstalled its Helm release. To save and replace that release, add --replace"
+        "its Helm release has been installed again. To save and replace that release, add --replace"
     )
+    return _skip_writes_to_releases(steps, taken, why)
+
+
+def skip_with_whole_upgrades(
+    steps: Sequence[UndoStep], places: Collection[ObjectLocation], reason: str
+) -> list[UndoStep]:
+    """Skip these objects, and the Helm upgrades that they are part of, so that none is reverted by
+    half.
+    """
+    reverted = {
+        each.release for each in steps if each.revision and each.action is UndoAction.DELETE
+    }
+    releases = reverted & {each.release for each in steps if each.place in places}
+    steps = [each.skip_with_reason(reason) if each.place in places else each for each in steps]
+    return _skip_writes_to_releases(
+        steps, releases, "another object of its Helm upgrade is skipped"
+    )
+
+
+def _skip_release(steps: Sequence[UndoStep], release: str, reason: str) -> list[UndoStep]:
+    return [each.skip_with_reason(reason) if each.release == release else each for each in steps]
+
+
+def _skip_writes_to_releases(
+    steps: Sequence[UndoStep], releases: Collection[str], reason: str
+) -> list[UndoStep]:
     return [
-        each.skip_with_reason(why)
-        if each.action in WRITE_ACTIONS
-        and any(belongs_to_release(each, record) for record in taken)
+        each.skip_with_reason(reason)
+        if each.release in releases and each.action in WRITE_ACTIONS
         else each
         for each in steps
     ]
-
-
-def _plan_deletion_if_created_by_upgrade(
-    step: UndoStep, release_record_steps: Sequence[UndoStep]
-) -> UndoStep:
-    if step.wanted or not step.live or step.action in WRITE_ACTIONS:
-        return step
-    if step.place.qualified_resource in DATA_HOLDING_KINDS:
-        return step._replace(left="")
-    if step in release_record_steps or not step.is_touched:
-        return step._replace(action=UndoAction.DELETE, note="the Helm upgrade created it", left="")
-    return step

@@ -84,14 +84,14 @@ def drop_status_conditions_set_since(change: RecordedChange, since: datetime) ->
     """
     if not get_list(change.body, "object", "status", "conditions"):
         return change
-    body = deepcopy(dict(change.body))
-    status = body["object"]["status"]
-    status["conditions"] = [
+    document = change.body["object"]
+    conditions = [
         each
-        for each in status["conditions"]
+        for each in document["status"]["conditions"]
         if get_string(each, "lastTransitionTime") < render_time(since)
     ]
-    return change._replace(body=body)
+    status = {**document["status"], "conditions": conditions}
+    return change._replace(body={**change.body, "object": {**document, "status": status}})
 
 
 def _copy_labels_and_annotations(document: JsonObject) -> Json:

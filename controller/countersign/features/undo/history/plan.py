@@ -4,6 +4,7 @@ features/undo/history/evidence.py decides which changes the API server really st
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -21,6 +22,7 @@ from countersign.features.undo.history.fields import (
     has_value_from_before_change,
     is_item_renamed_and_not_revertible,
     revert_field,
+    rewind_old_value,
     split_list_change_into_items,
     strip_metadata_and_status,
 )
@@ -31,6 +33,7 @@ from countersign.features.undo.history.kinds import (
     would_creation_start_backup_or_job,
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
 from countersign.kube.words import format_truncated_list
 
@@ -39,6 +42,9 @@ UNDO_FIELD_MANAGER: Final = "countersign-undo"
 _BOOKKEEPING: Final = (LAST_APPLIED_ANNOTATION, "deployment.kubernetes.io/revision")
 _ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
 _UNREADABLE: Final = "you may not read it, but a cluster administrator can"
+MALFORMED: Final = (
+    "its contents or its history entries are malformed. Restore it from your own manifests"
+)
 _IMMUTABLE: Final = "it is immutable"
 _CANNOT_SHRINK: Final = "a volume cannot shrink"
 _MAX_LISTED_FIELDS: Final = 5
@@ -83,6 +89,7 @@ class UndoState(StrEnum):
     CANNOT_SHRINK = "CannotShrink"
     NOT_RECORDED = "NotRecorded"
     UNREADABLE = "Unreadable"
+    UNKNOWN = "Unknown"
 
 
 class UndoStep(NamedTuple):
@@ -90,8 +97,10 @@ class UndoStep(NamedTuple):
 
     `wanted` is the object as it was before the changes, and `live` as it is now; each is empty if
     there is none. `load_changes` are the selected changes that were stored. `left` says why the
-    object will not be as before, or is "". `open_fields` are the fields that others have changed
-    since. `is_touched` means that the object is new, and somebody else has changed it.
+    object will not be as before, or is "". `open_fields` are the fields that cannot be reverted.
+    `is_touched` means that the object is new, and differs from what the changes made of it. `error`
+    says why no step could be planned. `release` is the object's Helm release as NAMESPACE/NAME, and
+    `revision` is set if the object is one of its records.
     """
 
     action: UndoAction
@@ -103,6 +112,9 @@ class UndoStep(NamedTuple):
     left: str = ""
     open_fields: Sequence[str] = ()
     is_touched: bool = False
+    error: str = ""
+    release: str = ""
+    revision: int = 0
 
     def skip_with_reason(self, reason: str) -> "UndoStep":
         return self._replace(action=UndoAction.CANNOT, note=reason, left=reason)
@@ -158,8 +170,8 @@ class _UndoSimulation:
         self.state: Json = deepcopy(dict(live))
         self.is_new = self.is_untouched = self.was_deleted = False
         self.lost = ""
-        self._oldest: dict[str, JsonObject] = {}
-        self._failed: set[str] = set()
+        # The fields that could not be reverted, by name, each with its value before all changes.
+        self._failed: dict[str, JsonObject] = {}
         # If an object was deleted and recreated under one name: the live object with only the
         # changes since its recreation reverted.
         self.reverted_live: Json | None = None
@@ -182,17 +194,19 @@ class _UndoSimulation:
             self.lost = self.lost or entry.lost
             for field in _list_unreverted_fields(change) if self.state else ():
                 name = format_field_path(field)
-                self._oldest[name] = field
+                self._failed = {
+                    key: rewind_old_value(each, field) for key, each in self._failed.items()
+                }
                 # Once somebody else has written a field, the undo no longer reverts older changes
                 # to that field.
                 if is_item_renamed_and_not_revertible(
                     self.state, field, _list_unreverted_fields(change), self._failed
                 ):
-                    self._failed.add(name)
+                    self._failed[name] = field
                 elif name not in self._failed and revert_field(self.state, field):
                     taken += 1
                 elif change.proven or not has_value_from_before_change(self.state, field):
-                    self._failed.add(name)
+                    self._failed[name] = field
         # Do not undo this deletion if somebody else recreated the object afterwards, since their
         # version is newer.
         elif not (self.was_deleted and self.state):
@@ -207,11 +221,11 @@ class _UndoSimulation:
         return taken
 
     def list_conflicting_fields(self) -> list[str]:
-        """The fields that cannot be reverted, because somebody else has changed them since."""
+        """The fields that have neither the values that the changes gave them, nor their old ones."""
         return sorted(
             name
-            for name in self._failed
-            if not has_value_from_before_change(self.state, self._oldest[name])
+            for name, field in self._failed.items()
+            if not has_value_from_before_change(self.state, field)
             and not name.endswith(_BOOKKEEPING)
         )
 
@@ -228,6 +242,18 @@ def plan_undo_step(
     With `created`, also delete an object that they created. With `replace`, also replace an object
     that somebody else has created under its name.
     """
+    try:
+        return _plan_step(changes, live_object, created=created, replace=replace)
+    except MALFORMED_DATA_ERRORS:
+        step = UndoStep(
+            UndoAction.CANNOT, changes[-1].entry.place, changes, {}, {}, error=MALFORMED
+        )
+        return step.skip_with_reason(MALFORMED)
+
+
+def _plan_step(
+    changes: Sequence[RecordedChange], live_object: JsonObject, *, created: bool, replace: bool
+) -> UndoStep:
     place, rewind = changes[-1].entry.place, _UndoSimulation(live_object)
     made = [each for each in changes if not each.is_fully_undone]
     for change in reversed(made):
@@ -237,7 +263,7 @@ def plan_undo_step(
     if rewind.reverted_live and not (wanted or rewind.was_deleted):
         fields, wanted = rewind.live_conflicts, rewind.reverted_live
     left = (
-        f"somebody else has changed these fields since, so they are not reverted: {format_truncated_list(fields, _MAX_LISTED_FIELDS)}. Check their current values yourself"
+        f"these fields do not have the values that the selected changes gave them, so they are not reverted: {format_truncated_list(fields, _MAX_LISTED_FIELDS)}. Check their current values yourself"
         if fields
         else ""
     )
@@ -258,9 +284,7 @@ def plan_undo_step(
         left, fields = note if created and action is UndoAction.STAYS else "", []
     elif not live_object:
         if made and made[0].entry.operation == UPDATE and made[-1].entry.operation != DELETE:
-            left = (
-                "somebody has deleted it since. Recreate it from your own manifests if you need it"
-            )
+            left = "it was not found, and the selected changes do not include its deletion. If `changes` lists none either, recreate it from your own manifests"
     elif wanted:
         action, note = _plan_update_undo(place, wanted, live_object)
         left = "; ".join(filter(None, (left, rewind.lost)))
@@ -312,9 +336,6 @@ def _could_revert_delete_data(desired_object: JsonObject, live_object: JsonObjec
     itself.
     """
     was, now = get_mapping(desired_object, "spec"), get_mapping(live_object, "spec")
-    shrinks = get_string(
-        was, "persistentVolumeClaimRetentionPolicy", "whenScaled"
-    ) == "Delete" and was.get("replicas", 1) < now.get("replicas", 1)
     frees = (
         get_string(was, "persistentVolumeReclaimPolicy")
         == "Delete"
@@ -324,7 +345,15 @@ def _could_revert_delete_data(desired_object: JsonObject, live_object: JsonObjec
         {get_string(owner, "uid") for owner in get_list(each, "metadata", "ownerReferences")}
         for each in (desired_object, live_object)
     ]
-    return shrinks or frees or not owners[0] <= owners[1]
+    return _drops_pvcs(desired_object, live_object) or frees or not owners[0] <= owners[1]
+
+
+def _drops_pvcs(desired_object: JsonObject, live_object: JsonObject) -> bool:
+    """Whether a StatefulSet would be scaled down, and delete the PVCs of the removed pods."""
+    was = get_mapping(desired_object, "spec")
+    policy = get_string(was, "persistentVolumeClaimRetentionPolicy", "whenScaled")
+    replicas = get_mapping(live_object, "spec").get("replicas", 1)
+    return policy == "Delete" and was.get("replicas", 1) < replicas
 
 
 def _plan_creation_undo(
@@ -342,7 +371,7 @@ def _plan_creation_undo(
         if simulation.is_untouched
         else (
             UndoAction.STAYS,
-            "it is new, but somebody may have changed it since. Check it, and delete it yourself",
+            "it is new, but may have been changed since. Check it, and delete it yourself",
         )
     )
 
@@ -410,10 +439,11 @@ def _plan_deletion_undo(
         "jobs.batch",
     )
     can_back_up = replace and bool(object_location.namespace)
-    return (
-        UndoAction.REPLACE if can_back_up or is_bare or is_agents else UndoAction.DIFFERS,
-        fields,
-    )
+    if not (can_back_up or is_bare or is_agents):
+        return UndoAction.DIFFERS, fields
+    if _drops_pvcs(simulation.state, live_object):
+        return UndoAction.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
+    return UndoAction.REPLACE, fields
 
 
 def _normalize_for_comparison(object_location: ObjectLocation, document: JsonObject) -> Json:
@@ -459,13 +489,15 @@ def _describe_differences(desired_object: JsonObject, live_object: JsonObject) -
 def plan_undo(
     changes: Iterable[RecordedChange],
     live: Mapping[ObjectLocation, JsonObject | None],
+    errors: Mapping[ObjectLocation, str] | None = None,
     *,
     created: bool = False,
     replace: bool = False,
 ) -> list[UndoStep]:
     """Plan one undo step for each object name, the most recently changed first.
 
-    `live` has None for an object that the user may not read.
+    `live` has None for an object that cannot be read. `errors` says why, unless the user lacks the
+    permission.
     """
     steps = []
     for some in sorted(
@@ -483,21 +515,30 @@ def plan_undo(
         if made and found is not None:
             steps.append(plan_undo_step(made, found, created=created, replace=replace))
         elif made := [each for each in made if not each.is_fully_undone]:
-            step = UndoStep(UndoAction.STAYS, place, made, {}, {}, _UNREADABLE)
+            why = _UNREADABLE
+            if errors and place in errors:
+                why = f"it cannot be read: {errors[place]}"
+            step = UndoStep(UndoAction.STAYS, place, made, {}, {}, why, error=why)
             is_new = made[0].entry.operation == CREATE and not created
-            steps.append(step if is_new else step.skip_with_reason(_UNREADABLE))
+            steps.append(step if is_new else step.skip_with_reason(why))
     return steps
 
 
 def assess_changes(
     step: UndoStep, changes: Sequence[RecordedChange]
+) -> list[tuple[RecordedChange, UndoState]]:
+    """Each stored change of a step, and whether it can be undone together with the later changes."""
+    if step.error == _UNREADABLE:
+        return [(each, UndoState.UNREADABLE) for each in changes if each.selected]
+    if not step.error:
+        with suppress(*MALFORMED_DATA_ERRORS):
+            return list(_assess_stored_changes(step, changes))
+    return [(each, UndoState.UNKNOWN) for each in changes if each.selected]
+
+
+def _assess_stored_changes(
+    step: UndoStep, changes: Sequence[RecordedChange]
 ) -> Iterator[tuple[RecordedChange, UndoState]]:
-    """Yield each stored change of a step, and whether it can be undone together with the later
-    changes.
-    """
-    if step.note == _UNREADABLE:
-        yield from ((each, UndoState.UNREADABLE) for each in changes)
-        return
     rewind = _UndoSimulation(step.live)
     for change in reversed(select_changes_persisted_by_api_server(changes, step.live)):
         if not change.selected:
@@ -538,6 +579,7 @@ def _assess_deletion(step: UndoStep, rewind: _UndoSimulation) -> UndoState:
         UndoAction.NOTHING: UndoState.UNDONE,
         UndoAction.DIFFERS: UndoState.NEEDS_REPLACE,
         UndoAction.STAYS: UndoState.WOULD_RUN_AGAIN,
+        UndoAction.CANNOT: UndoState.MAY_DELETE_DATA,
     }
     return states.get(action, UndoState.POSSIBLE)
 
