@@ -88,8 +88,11 @@ def test_one_undo_reverts_all_changes_of_an_agent(cluster, alice, tmp_path, road
     for line in (line for road in roads for line in ROADS[road]):
         kiro.run(f"kubectl -n {name} {line}")
     assert shop.read_user_written_fields(cluster, name, shop.build_manifests()) != before
+    flags = "--yes"
+    if "by age" in roads:  # It deletes a RoleBinding.
+        flags += " --privileged"
     said = run_successfully(
-        alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} --yes"
+        alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} {flags}"
     )
     print(said)
     assert shop.read_user_written_fields(cluster, name, shop.build_manifests()) == before, said

@@ -97,8 +97,18 @@ def test_undo_restores_a_privileged_workload_of_an_approved_deletion_without_an_
 
 
 @pytest.mark.nightly(reason="runs Helm")
-@pytest.mark.parametrize("story", ["latest", "one object", "upgraded since"])
-def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, story):
+@pytest.mark.parametrize(
+    ("story", "hook"),
+    [
+        ("latest", ""),
+        ("latest", "pre-upgrade"),
+        ("one object", ""),
+        ("one object", "pre-upgrade"),
+        ("one object", "post-upgrade"),
+        ("upgraded since", ""),
+    ],
+)
+def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, story, hook):
     name, chart = cluster.namespace("shop"), tmp_path / "chart"
     (chart / "templates").mkdir(parents=True)
     (chart / "Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
@@ -108,6 +118,10 @@ def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, st
     (chart / "templates/extra.yaml").write_text(
         '{{ if eq .Values.tag "bad" }}\n' + extra + "\n{{ end }}"
     )
+    if hook:
+        migration = manifest("ConfigMap", "migration")
+        migration["metadata"]["annotations"] = {"helm.sh/hook": hook}
+        (chart / "templates/hook.yaml").write_text(json.dumps(migration))
 
     def helm(user, verb, *flags):
         ran = cluster.helm(user, verb, "shop", chart, "--namespace", name, *flags)
@@ -123,6 +137,13 @@ def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, st
 
     helm("alice", "install", "--set=tag=good")
     helm("kiro", "upgrade", "--set=tag=bad")
+    waiting.until(
+        lambda: (
+            "pending-upgrade"
+            in run_plugin(alice, f"changes secret/sh.helm.release.v1.shop.v2 -n {name}")
+        ),
+        "the end of the upgrade was to be recorded",
+    )
     wait_for_entries(cluster, name, 5)
     if story == "upgraded since":
         helm("alice", "upgrade", "--reuse-values")

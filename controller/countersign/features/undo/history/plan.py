@@ -349,11 +349,18 @@ def _could_revert_delete_data(desired_object: JsonObject, live_object: JsonObjec
 
 
 def _drops_pvcs(desired_object: JsonObject, live_object: JsonObject) -> bool:
-    """Whether a StatefulSet would be scaled down, and delete the PVCs of the removed pods."""
-    was = get_mapping(desired_object, "spec")
-    policy = get_string(was, "persistentVolumeClaimRetentionPolicy", "whenScaled")
-    replicas = get_mapping(live_object, "spec").get("replicas", 1)
-    return policy == "Delete" and was.get("replicas", 1) < replicas
+    """Whether a StatefulSet would lose pods, and delete their PVCs."""
+    policy = get_mapping(desired_object, "spec", "persistentVolumeClaimRetentionPolicy")
+    if policy.get("whenScaled") != "Delete":
+        return False
+    wanted = _list_ordinals(desired_object)
+    live = _list_ordinals(live_object)
+    return bool(live) and (live[0] not in wanted or live[-1] not in wanted)
+
+
+def _list_ordinals(stateful_set: JsonObject) -> range:
+    start = get_mapping(stateful_set, "spec", "ordinals").get("start", 0)
+    return range(start, start + get_mapping(stateful_set, "spec").get("replicas", 1))
 
 
 def _plan_creation_undo(

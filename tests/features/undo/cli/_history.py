@@ -1,0 +1,355 @@
+"""A fake cluster with a history, on which `undo`, `changes` and `discard` run from start to end."""
+
+import base64
+import gzip
+import json
+import re
+from copy import deepcopy
+from datetime import timedelta
+from itertools import count
+from threading import RLock
+from urllib.parse import parse_qs, unquote
+
+from countersign.api.names import API_VERSION
+from countersign.api.retained_volumes import INVENTORY_KEY
+from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli import journal
+from countersign.features.undo.cli.changes import show_changes
+from countersign.features.undo.cli.discard import discard_retained_data
+from countersign.features.undo.cli.history_reader import HistoryFilter
+from countersign.features.undo.cli.run import UndoOptions
+from countersign.features.undo.cli.undo import undo_changes
+from countersign.features.undo.history.bodies import build_history_entry_body
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation, compress_body
+from countersign.features.undo.history.inventory import build_inventory_item, render_inventory
+from countersign.features.undo.history.kinds import must_store_history_in_secret
+from countersign.features.undo.history.storage import (
+    build_entry_config_map,
+    build_secret_for_entry_body,
+)
+from countersign.kube.document import get_list, get_mapping, get_namespace, get_string, get_uid
+from countersign.kube.times import render_time
+from tests.features.undo.cli._retained import HOME, FakeRetentionCluster, build_manifest
+from tests.support.fake_kubectl import FakeTty
+from tests.support.objects import HOUR, KIRO, NOW
+
+STORE = "countersign-history"
+RBAC = "rbac.authorization.k8s.io"
+FORBIDDEN = 'Error from server (Forbidden): User "dan" cannot get resource "things"'
+NOT_SERVED = "Error from server (NotFound): the server could not find the requested resource"
+CONFLICT = "Error from server (Conflict): the object has been modified"
+_APIS = {
+    **dict.fromkeys(("Deployment", "StatefulSet"), "apps/v1"),
+    **dict.fromkeys(("Role", "RoleBinding", "ClusterRoleBinding"), f"{RBAC}/v1"),
+    "Job": "batch/v1",
+    "Ledger": "example.com/v1",
+    "Kafka": "kafka.strimzi.io/v1",
+}
+
+
+def build(kind, name, namespace="shop", *, metadata=None, **parts):
+    made = build_manifest(kind, name, namespace, _APIS.get(kind, "v1"))
+    made["metadata"] |= metadata or {}
+    return made | parts
+
+
+def build_binding(name="readers", role="view", namespace="shop", kind="RoleBinding"):
+    subjects = [{"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}]
+    return build(
+        kind, name, namespace, roleRef={"kind": "ClusterRole", "name": role}, subjects=subjects
+    )
+
+
+def refer_to(owner):
+    return {
+        "apiVersion": owner["apiVersion"],
+        "kind": owner["kind"],
+        "name": owner["metadata"]["name"],
+        "uid": get_uid(owner),
+    }
+
+
+def locate(document):
+    group, _, version = document["apiVersion"].rpartition("/")
+    resource = f"{document['kind'].lower()}s"
+    return ObjectLocation(
+        group, version, resource, get_namespace(document), document["metadata"]["name"]
+    )
+
+
+def build_helm_record(revision, status, release="web", kind="Secret"):
+    contents = json.dumps({"name": release, "version": revision, "info": {"status": status}})
+    encoded = base64.b64encode(gzip.compress(contents.encode(), mtime=0))
+    labels = {"owner": "helm", "name": release, "status": status, "version": str(revision)}
+    made = build(kind, f"sh.helm.release.v1.{release}.v{revision}", metadata={"labels": labels})
+    if kind == "ConfigMap":
+        return made | {"data": {"release": encoded.decode()}}
+    return made | {
+        "type": "helm.sh/release.v1",
+        "data": {"release": base64.b64encode(encoded).decode()},
+    }
+
+
+def _matches_selector(selector, labels):
+    for term in re.findall(r"[^,(]+(?:\([^)]*\))?", selector):
+        key, operator, value = re.fullmatch(r"(\S+?)(=|>| in )(.+)", term).groups()
+        values = value.strip("()").split(",")
+        if any(len(each) > 63 for each in values):
+            raise KubectlError("unable to parse requirement", "Error from server (BadRequest)")
+        if operator == ">":
+            if int(labels.get(key, 0)) <= int(value):
+                return False
+        elif labels.get(key) not in values:
+            return False
+    return True
+
+
+class HistoryCluster(FakeRetentionCluster):
+    """Has the namespace `shop`, and records the agent's writes as the webhook does.
+
+    It supports label selectors, pages of 500, resourceVersions and preconditions. A writer's field
+    manager gets the top-level fields that it changes. It has no validation, no defaults and no
+    garbage collector.
+
+    `errors` maps a verb and a part of a path to the API server's answer. `meanwhile` runs once,
+    before the next write outside the history. `mutate` is a mutating webhook.
+    """
+
+    def __init__(self, monkeypatch):
+        super().__init__(monkeypatch)
+        self.time = NOW
+        self.errors = {}
+        self.discovery = {}
+        self.meanwhile = None
+        self.mutate = lambda _: None
+        self.calls = []
+        self._numbers = count(1)
+        self._lock = RLock()
+        monkeypatch.setattr(journal, "SystemClock", lambda: self)
+        on = {"annotations": {"kube-countersign.dev/history": "on"}}
+        self.put(
+            build("ClusterRoleBinding", STORE, "", metadata=on, subjects=[{"namespace": HOME}])
+        )
+        self.add_namespace("shop")
+        self.add_namespace("kube-system")
+        default = build("ProtectedEnvironment", "default", "", spec={"protectFrom": "Agents"})
+        self.create(default | {"apiVersion": API_VERSION})
+
+    def now(self):
+        self.time += timedelta(seconds=1)
+        return self.time
+
+    # --- what people and the agent do; the writes of `by` are recorded ---
+
+    def add_namespace(self, name, by=""):
+        return self.create(build("Namespace", name, ""), by)
+
+    def create(self, document, by=""):
+        made = deepcopy(document)
+        made["metadata"] |= {
+            "uid": f"uid-{next(self._numbers)}",
+            "creationTimestamp": render_time(self.now()),
+        }
+        self._store(made)
+        if by:
+            self.record("CREATE", {}, made, by)
+        return made
+
+    def update(self, document, by=KIRO, **parts):
+        old = self.read(document)
+        new = old | parts | {"metadata": old["metadata"] | parts.get("metadata", {})}
+        name = self.record("UPDATE", old, new, by) if by else ""
+        self._store(new)
+        return name
+
+    def delete(self, document, by=KIRO):
+        name = self.record("DELETE", self.read(document), {}, by) if by else ""
+        del self.objects[self._build_object_key(document)]
+        return name
+
+    def read(self, document):
+        return deepcopy(self.objects.get(self._build_object_key(document), {}))
+
+    def lose(self, name="settings", namespace="shop"):
+        """The agent deletes a person's ConfigMap."""
+        made = self.create(build("ConfigMap", name, namespace, data={"a": "1"}))
+        self.delete(made)
+        return made
+
+    def record(self, operation, old, new, by=KIRO, *, body=None, **header):
+        """Stores an entry, and returns its name. `body` and `header` override the true ones."""
+        place = locate(old or new)
+        at = self.now()
+        entry = HistoryEntry(
+            f"change-{next(self._numbers):012x}",
+            at,
+            at + 168 * HOUR,
+            operation,
+            place,
+            uid=get_uid(old or new),
+            agents=("kiro",) if by == KIRO else (),
+            username=by,
+            based_on=get_string(old, "metadata", "resourceVersion"),
+            namespace_uid=get_uid(self.objects.get(("namespaces", "", place.namespace))),
+            sealed=must_store_history_in_secret(place),
+        )._replace(**header)
+        packed = compress_body(body or build_history_entry_body(operation, place, old, new))
+        stored = self._store_in_history(build_entry_config_map(entry, packed, "default", {}))
+        if entry.sealed:
+            self._store_in_history(build_secret_for_entry_body(stored, packed, {}))
+        return entry.name
+
+    def approve_deletion(self, document, seen=()):
+        """Adds the deletion record. The operator lists the object and `seen` in its inventory."""
+        place = locate(document)
+        target = {**place._asdict(), "uid": get_uid(document)}
+        scope = {
+            "uids": [target["uid"]],
+            "since": render_time(self.now()),
+            "usable": render_time(self.time + HOUR),
+        }
+        name = self.add_retained_deletion(
+            claims=0, number=next(self._numbers), target=target, history=scope
+        )
+        items = [build_inventory_item(locate(each), each) for each in (document, *seen)]
+        self.objects["configmaps", HOME, name]["data"][INVENTORY_KEY] = render_inventory(items)
+        return name
+
+    def list_entries(self):
+        """The labels of the history's ConfigMaps and Secrets."""
+        return [each["metadata"]["labels"] for key, each in self.objects.items() if key[1] == STORE]
+
+    # --- the commands; `shown` has the output of the last one ---
+
+    def undo(self, *names, by=None, since=None, namespace="", answers=None, **options):
+        """Without names, this is `undo --by kiro`. Without `answers`, it has --yes and no terminal."""
+        if by is None:
+            by = "" if names or namespace else "kiro"
+        choice = HistoryFilter(by, since, namespace, names)
+        options = UndoOptions(yes=answers is None, **options)
+        return undo_changes(self, self._open_terminal(answers), choice, self.now(), options)
+
+    def discard(self, name, answers=None):
+        return discard_retained_data(self, self._open_terminal(answers), name, yes=answers is None)
+
+    def changes(self, *names, output_format="", **choice):
+        terminal = self._open_terminal(None)
+        show_changes(
+            self,
+            terminal,
+            HistoryFilter(names=names, **choice),
+            self.now(),
+            output_format=output_format,
+        )
+        return self.shown
+
+    def _open_terminal(self, answers):
+        if answers is None:
+            return self.build_redirected_terminal()
+        self.screen = FakeTty()
+        return self.build_interactive_terminal(*answers)
+
+    # --- kubectl ---
+
+    def run_text(self, *arguments):
+        match arguments:
+            case ["get", namespace, "-o=jsonpath={.metadata.uid}", "--", kind, name]:
+                return get_uid(self._get(f"{kind.partition('.')[0].lower()}s", [name, namespace]))
+            case ["get", kind, *rest]:
+                return super().run_text("get", kind.lower(), *rest)
+        return super().run_text(*arguments)
+
+    def send_manifest(self, verb, document, *arguments):
+        if document["kind"] != "List":
+            return super().send_manifest(verb, document, *arguments)
+        with self._lock:
+            for each in document["items"]:
+                self._raise_if_told("create", f"/namespaces/{STORE}/{each['kind'].lower()}s")
+                self._store_in_history(each)
+        return {}
+
+    def send_raw_request(self, verb, path, document=None):
+        with self._lock:
+            path, _, query = unquote(path).partition("?")
+            self._raise_if_told(verb, path)
+            options = {key: values[0] for key, values in parse_qs(query).items()}
+            if verb != "get":
+                return self._write(verb, path, deepcopy(document), options)
+            if re.fullmatch(r"/apis/[^/]+(/[^/]+)?", path):
+                return self.discovery.get(path, {})
+            found = super().send_raw_request(verb, path)
+            if not query:
+                return found
+            selector = options.get("labelSelector", "")
+            _matches_selector(selector, {})
+            items = [
+                each
+                for each in found["items"]
+                if _matches_selector(selector, get_mapping(each, "metadata", "labels"))
+            ]
+            start = int(options.get("continue", 0))
+            end = start + int(options["limit"])
+            return {
+                "items": items[start:end],
+                "metadata": {"continue": str(end) if items[end:] else ""},
+            }
+
+    def _raise_if_told(self, verb, path):
+        for (failing, part), answer in self.errors.items():
+            if verb == failing and part in path:
+                raise KubectlError(answer, answer)
+
+    def _write(self, verb, path, document, options):
+        if STORE not in path and self.meanwhile:
+            action = self.meanwhile
+            self.meanwhile = None
+            action()
+        if verb == "delete":
+            old = super().send_raw_request("get", path)
+            if not get_mapping(document, "preconditions").items() <= old["metadata"].items():
+                raise KubectlError(CONFLICT, CONFLICT)
+            self.calls.append((verb, old["metadata"]["name"]))
+            return super().send_raw_request(verb, path)
+        if not isinstance(document.get("kind"), str) or f"/{document['kind'].lower()}s" not in path:
+            raise KubectlError("the kind is wrong", "Error from server (BadRequest)")
+        old = self.read(document)
+        if verb == "create":
+            if old:
+                raise KubectlError("exists", "Error from server (AlreadyExists)")
+            if get_namespace(document):
+                self._get("namespaces", [get_namespace(document)])
+            document.pop("status", None)
+            document["metadata"] |= {
+                "uid": f"uid-{next(self._numbers)}",
+                "creationTimestamp": render_time(self.now()),
+            }
+        elif document["metadata"]["resourceVersion"] != get_string(
+            old, "metadata", "resourceVersion"
+        ):
+            raise KubectlError(CONFLICT, CONFLICT)
+        self.mutate(document)
+        changed = {
+            f"f:{key}": {}
+            for key in document
+            if key != "metadata" and document[key] != old.get(key)
+        }
+        managers = list(filter(None, get_list(document, "metadata", "managedFields")))
+        if changed:
+            managers = [
+                each for each in managers if not changed.keys() & get_mapping(each, "fieldsV1")
+            ]
+            managers.append(
+                {"manager": options["fieldManager"], "operation": "Update", "fieldsV1": changed}
+            )
+        document["metadata"]["managedFields"] = managers
+        if changed or old["metadata"] | {"managedFields": managers} != document["metadata"]:
+            self.calls.append((verb, document["metadata"]["name"]))
+        return self._store(document)
+
+    def _store_in_history(self, document):
+        return self._store({**document, "metadata": {**document["metadata"], "namespace": STORE}})
+
+    def _store(self, document):
+        document["metadata"]["resourceVersion"] = str(next(self._numbers))
+        self.put(document)
+        return document

@@ -1,0 +1,394 @@
+"""`undo` of an agent's changes, from the selection to the report."""
+
+import re
+
+import pytest
+
+from countersign.cli.kubectl import KubectlError
+from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._history import (
+    CONFLICT,
+    FORBIDDEN,
+    STORE,
+    build,
+    build_binding,
+    refer_to,
+)
+from tests.support.objects import KIRO
+
+SETTINGS = build("ConfigMap", "settings", data={"a": "1"})
+SECRET = build("Secret", "db", data={"key": "old"})
+
+
+def change(shop, document=SETTINGS):
+    shop.create(document)
+    return shop.update(document, data=dict.fromkeys(document["data"], "agent's"))
+
+
+def find_run(shop):
+    return re.search(r"undo (undo-\w+) --created", shop.shown)[1]
+
+
+def test_undo_shows_its_plan_and_counts_each_outcome(shop):
+    change(shop, SECRET)
+    shop.lose()
+    shop.create(build("ConfigMap", "new"), KIRO)
+    back = shop.create(build("ConfigMap", "back", data={"a": "1"}))
+    shop.update(back, data={"a": "2"})
+    shop.update(back, by="", data={"a": "1"})
+    with pytest.raises(CountersignError, match="Cancelled"):
+        shop.undo(answers=["n"])
+    assert shop.calls == []
+    assert shop.undo(answers=["y"]) == 0
+    assert [" ".join(each.split()) for each in shop.shown.splitlines()[:4]] == [
+        "STEP OBJECT NOTE",
+        "skip configmaps shop/new it is new. To delete it, add --created",
+        "restore configmaps shop/settings",
+        "revert secrets shop/db restores the Secret's previous value; data.key",
+    ]
+    assert "Undo these changes? [y/N]" in shop.shown
+    assert shop.shown.endswith(
+        "2 restored, 1 already in their previous state, 1 skipped, 0 not undone.\n"
+    )
+
+
+def test_undo_is_reversed_by_its_name_and_not_by_repeating_it(shop):
+    change(shop, SECRET)
+    lost = shop.lose()
+    new = shop.create(build("ConfigMap", "new"), KIRO)
+    assert shop.undo(created=True) == 0
+    run = find_run(shop)
+    written = list(shop.calls)
+    for again in ({"by": "kiro"}, {"namespace": "shop"}):
+        assert (shop.undo(created=True, **again), shop.calls) == (0, written)
+        assert "Nothing was changed" in shop.shown
+    assert shop.undo(run, created=True) == 0
+    assert (shop.read(SECRET)["data"], shop.read(lost), bool(shop.read(new))) == (
+        {"key": "agent's"},
+        {},
+        True,
+    )
+    assert (shop.undo(), shop.read(SECRET)["data"]) == (0, {"key": "agent's"})
+
+
+def test_person_who_undoes_their_own_changes_twice_does_not_reverse_the_first_undo(shop):
+    shop.create(SETTINGS)
+    shop.update(SETTINGS, by=shop.username, data={"a": "2"})
+    assert (shop.undo(namespace="shop"), shop.calls) == (0, [])
+    for _ in range(2):
+        assert (shop.undo(by=shop.username), shop.read(SETTINGS)["data"]) == (0, {"a": "1"})
+
+
+def test_name_selects_the_latest_stored_change_and_a_filter_selects_all(shop):
+    shop.create(SETTINGS)
+    for value in "234":
+        shop.update(SETTINGS, data={"a": value})
+    shop.record("DELETE", shop.read(SETTINGS), {})
+    assert (shop.undo("cm/settings"), shop.read(SETTINGS)["data"]) == (0, {"a": "3"})
+    assert (shop.undo("cm/settings", by="kiro"), shop.read(SETTINGS)["data"]) == (0, {"a": "1"})
+
+
+def test_name_that_exists_in_several_namespaces_needs_the_namespace(shop):
+    shop.add_namespace("other")
+    shop.lose()
+    other = shop.lose(namespace="other")
+    with pytest.raises(CountersignError, match="several namespaces"):
+        shop.undo("cm/settings")
+    assert (
+        shop.undo("cm/settings", namespace="other"),
+        len(shop.calls),
+        bool(shop.read(other)),
+    ) == (0, 1, True)
+
+
+def test_excepted_object_is_left_and_a_wrong_exception_changes_nothing(shop):
+    shop.lose("one")
+    shop.lose("two")
+    with pytest.raises(CountersignError, match="matches none of the selected"):
+        shop.undo(without=["cm/three"])
+    assert (shop.undo(without=["cm/two"]), shop.calls) == (0, [("create", "one")])
+
+
+def test_selection_without_changes_suggests_those_that_have_some(shop):
+    assert (shop.undo(), "no change by an agent" in shop.shown) == (0, True)
+    shop.lose()
+    assert (shop.undo(by="kyro"), "--by kiro -n shop (1)" in shop.shown) == (0, True)
+
+
+def test_undo_reads_many_objects_in_many_namespaces(shop):
+    for number in range(6):
+        shop.add_namespace(f"n{number}")
+        change(shop, build("ConfigMap", "settings", f"n{number}", data={"a": "1"}))
+    for number in range(101):
+        shop.lose(f"c{number}")
+    assert shop.undo() == 0
+    assert "Processed 107 of 107 objects" in shop.shown
+    assert "107 restored" in shop.shown
+
+
+def test_objects_are_restored_after_what_they_need(shop):
+    ordered = [
+        build("ServiceAccount", "account"),
+        build_binding("binding"),
+        build("Ledger", "custom"),
+        build("Deployment", "workload", spec={"template": {"spec": {"containers": []}}}),
+        build("ResourceQuota", "quota"),
+    ]
+    for each in ordered:
+        shop.delete(shop.create(each))
+    token = shop.create(
+        build("Secret", "token", type="kubernetes.io/service-account-token", data={"token": "x"})
+    )
+    shop.delete(token)
+    shop.create(build("ConfigMap", "new"), KIRO)
+    assert shop.undo(privileged=True, created=True) == 0
+    names = [name for _, name in shop.calls]
+    assert (names[:2], {*names[2:4]}, names[4:]) == (
+        ["new", "account"],
+        {"binding", "token"},
+        ["custom", "workload", "quota"],
+    )
+    assert "data" not in shop.read(token)
+
+
+def test_restored_objects_get_their_owners_status_and_field_managers(shop):
+    managers = [{"manager": "helm", "operation": "Apply", "fieldsV1": {"f:spec": {}}}]
+    kafka = shop.create(
+        build("Kafka", "main", metadata={"managedFields": managers}, spec={}, status={"id": "7"})
+    )
+    stays = shop.create(SETTINGS)
+    gone = shop.create(build("ConfigMap", "gone"))
+    owned = shop.create(build("Secret", "owned", metadata={"ownerReferences": [refer_to(kafka)]}))
+    other = shop.create(
+        build("Secret", "other", metadata={"ownerReferences": [refer_to(stays), refer_to(gone)]})
+    )
+    shop.delete(gone, by="")
+    shop.create(gone)
+    for each in (kafka, owned, other):
+        shop.delete(each)
+    paused = []
+    shop.mutate = lambda each: (
+        each["kind"] == "Kafka" and paused.append(bool(each["metadata"].get("annotations")))
+    )
+    assert shop.undo() == 0
+    restored = shop.read(kafka)
+    assert (restored["status"], paused) == ({"id": "7"}, [True, True, False])
+    assert [each["manager"] for each in restored["metadata"]["managedFields"]] == ["helm"]
+    assert shop.read(owned)["metadata"]["ownerReferences"] == [refer_to(restored)]
+    assert shop.read(other)["metadata"]["ownerReferences"] == [refer_to(stays)]
+
+
+def test_reverted_field_returns_to_its_manager(shop):
+    managers = [{"manager": "helm", "operation": "Apply", "fieldsV1": {"f:data": {}}}]
+    change(
+        shop, build("ConfigMap", "settings", metadata={"managedFields": managers}, data={"a": "1"})
+    )
+    assert shop.undo() == 0
+    [manager] = shop.read(SETTINGS)["metadata"]["managedFields"]
+    assert (manager["manager"], list(manager["fieldsV1"])) == ("helm", ["f:data"])
+
+
+def test_interrupted_undo_is_finished_and_can_be_reversed(shop):
+    lost = shop.lose()
+    shop.errors["replace", "shop/configmaps"] = CONFLICT
+    shop.undo()
+    assert "but not its owner references or field managers" in shop.shown
+    assert "keeps updating it" in shop.shown
+    shop.errors.clear()
+    for key in [
+        key
+        for key, each in shop.objects.items()
+        if "undo-run" in str(each["metadata"].get("labels"))
+    ]:
+        del shop.objects[key]
+    assert (shop.undo(), "resume restore" in shop.shown) == (0, True)
+    assert shop.read(lost)["metadata"]["managedFields"] == []
+    assert (shop.undo(find_run(shop), created=True), shop.read(lost)) == (0, {})
+
+
+def test_job_is_restored_suspended_and_a_pod_not_at_all(shop):
+    template = {
+        "metadata": {"labels": {"controller-uid": "1", "app": "a"}},
+        "spec": {"containers": []},
+    }
+    job = shop.create(build("Job", "migrate", spec={"selector": {}, "template": template}))
+    shop.delete(job)
+    shop.delete(shop.create(build("Pod", "once")))
+    assert "would run again" in shop.changes()
+    assert (shop.undo(), shop.calls) == (0, [("create", "migrate")])
+    assert shop.read(job)["spec"] == {
+        "suspend": True,
+        "template": template | {"metadata": {"labels": {"app": "a"}}},
+    }
+
+
+@pytest.mark.parametrize(
+    ("theirs", "status", "data"),
+    [({"b": "hers"}, 0, {"a": "1", "b": "hers"}), ({"a": "hers"}, 1, {"a": "hers"})],
+)
+def test_write_that_comes_in_between_is_not_overwritten(shop, theirs, status, data):
+    change(shop)
+    shop.meanwhile = lambda: shop.update(SETTINGS, by="", data={"a": "agent's"} | theirs)
+    assert (shop.undo(), shop.read(SETTINGS)["data"]) == (status, data)
+
+
+def test_new_object_that_is_changed_in_between_is_not_deleted(shop):
+    shop.create(SETTINGS, KIRO)
+    shop.meanwhile = lambda: shop.update(SETTINGS, by="", data={"a": "hers"})
+    assert (shop.undo(created=True), bool(shop.read(SETTINGS))) == (1, True)
+    assert "it still exists" in shop.shown
+
+
+def test_new_object_that_is_deleted_in_between_counts_as_done(shop):
+    shop.create(SETTINGS, KIRO)
+    shop.meanwhile = lambda: shop.delete(SETTINGS, by="")
+    assert shop.undo(created=True) == 0
+
+
+def test_denied_write_is_reported_and_done_by_the_next_run(shop):
+    change(shop)
+    shop.errors["replace", "configmaps"] = FORBIDDEN
+    assert shop.undo() == 1
+    for words in (
+        "Ask a cluster administrator",
+        "Fix the errors above",
+        "0 restored",
+        "1 not undone (configmaps shop/settings",
+    ):
+        assert words in shop.shown
+    shop.errors.clear()
+    assert (shop.undo(), shop.read(SETTINGS)["data"]) == (0, {"a": "1"})
+
+
+@pytest.mark.parametrize(
+    ("answer", "said"),
+    [(FORBIDDEN, "do not have permission to read"), ("timeout", "cannot be read: timeout")],
+)
+def test_object_that_cannot_be_read_back_does_not_count_as_restored(shop, answer, said):
+    shop.lose()
+    shop.meanwhile = lambda: shop.errors.update({("get", "shop/configmaps"): answer})
+    assert (shop.undo(), said in shop.shown) == (1, True)
+
+
+@pytest.mark.parametrize(("added", "status"), [({"default": "1"}, 0), ({"a": "mutated"}, 1)])
+def test_restored_object_may_gain_defaults_but_not_differ(shop, added, status):
+    shop.lose()
+    shop.mutate = lambda each: each["data"].update(added)
+    assert shop.undo() == status
+
+
+def recreate(shop, document, by, **parts):
+    shop.delete(shop.create(document))
+    shop.create(document | parts, by)
+
+
+def test_replacement_that_a_webhook_changes_is_reported(shop):
+    recreate(shop, SETTINGS, KIRO, data={"a": "2"})
+    shop.mutate = lambda each: each["data"].update(a="mutated")
+    assert (shop.undo(), "after it was written" in shop.shown) == (1, True)
+
+
+def test_persons_newer_object_is_replaced_only_with_the_flag(shop):
+    ours = {"labels": {"kube-countersign.dev/made-by": "x", "new": "x"}}
+    service = build(
+        "Service",
+        "web",
+        metadata={"labels": {"old": "x"}},
+        spec={"clusterIP": "10.0.0.1", "type": "NodePort"},
+    )
+    recreate(shop, service, "", metadata=service["metadata"] | ours, spec={"clusterIP": "10.0.0.2"})
+    assert "with --replace" in shop.changes()
+    assert (shop.undo(), shop.calls, "name conflict" in shop.shown) == (1, [], True)
+    assert shop.undo(replace=True) == 0
+    live = shop.read(service)
+    assert (live["spec"]["type"], live["spec"]["clusterIP"]) == ("NodePort", "10.0.0.2")
+    assert live["metadata"]["labels"] == {"kube-countersign.dev/made-by": "x", "old": "x"}
+
+
+def test_immutable_newer_object_is_deleted_only_with_the_flag(shop):
+    recreate(shop, SETTINGS, KIRO, data={"a": "2"})
+    uid = shop.read(SETTINGS)["metadata"]["uid"]
+
+    def keep_immutable(document):
+        if document["metadata"]["uid"] == uid:
+            raise KubectlError("invalid", "ConfigMap is invalid: data: field is immutable")
+
+    shop.mutate = keep_immutable
+    assert (shop.undo(), shop.calls, "immutable fields differ" in shop.shown) == (1, [], True)
+    assert (shop.undo(replace=True), shop.calls) == (
+        0,
+        [("delete", "settings"), ("create", "settings")],
+    )
+
+
+@pytest.mark.parametrize(
+    ("newer", "is_replaced"),
+    [
+        ({"replicas": 1}, True),
+        ({"replicas": 3}, False),
+        ({"replicas": 2, "ordinals": {"start": 1}}, False),
+    ],
+)
+def test_replacing_a_stateful_set_removes_no_pod_whose_pvc_would_go(shop, newer, is_replaced):
+    spec = {"replicas": 2, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}
+    recreate(shop, build("StatefulSet", "db", spec=spec), KIRO, spec=newer)
+    assert ("could delete data" in shop.changes()) != is_replaced
+    assert (shop.undo(privileged=True), bool(shop.calls)) == (int(not is_replaced), is_replaced)
+
+
+@pytest.mark.parametrize(
+    ("taken", "said"),
+    [
+        (["clusterIP"], "a new cluster IP,"),
+        (["nodePort"], "with new node ports"),
+        (["clusterIP", "nodePort"], "IP and new node ports"),
+    ],
+)
+def test_service_keeps_the_addresses_that_are_still_free(shop, taken, said):
+    spec = {"clusterIP": "10.0.0.1", "ports": [{"port": 80, "nodePort": 30000}]}
+    shop.delete(shop.create(build("Service", "web", spec=spec)))
+
+    def allocate(document):
+        asked = document["spec"] | document["spec"]["ports"][0]
+        if any(asked[each] for each in taken):
+            raise KubectlError("taken", "is already allocated")
+        document["spec"].pop("healthCheckNodePort", None)
+
+    shop.mutate = allocate
+    assert (shop.undo(), said in shop.shown) == (0, True)
+
+
+def test_without_a_copy_undo_continues_unless_something_would_be_lost(shop):
+    change(shop)
+    change(shop, SECRET)
+    shop.create(build("ConfigMap", "new"), KIRO)
+    shop.errors["create", STORE] = FORBIDDEN
+    assert (shop.undo(created=True), shop.calls) == (
+        1,
+        [("replace", "settings")],
+    )
+    for words in ("continuing without saving", "--accept-loss", "could not be marked as undone"):
+        assert words in shop.shown
+    assert "To reverse" not in shop.shown
+    assert (shop.undo(created=True, accept_loss=True), shop.read(SECRET)["data"]) == (
+        0,
+        SECRET["data"],
+    )
+
+
+def test_undo_waits_until_a_terminating_object_is_gone(shop):
+    lost = shop.create(SETTINGS)
+    shop.record("DELETE", lost, {})
+    shop.update(lost, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+    shop.run_controllers = lambda: shop.delete(lost, by="")
+    assert (shop.undo(), shop.calls) == (0, [("create", "settings")])
+
+
+def test_object_of_an_approved_deletion_that_the_history_lacks_is_named(shop):
+    namespace = shop.read(build("Namespace", "shop", ""))
+    shop.approve_deletion(namespace, seen=[shop.create(SETTINGS)])
+    shop.delete(SETTINGS, by="")
+    shop.delete(namespace)
+    assert (shop.undo("shop"), bool(shop.read(namespace))) == (1, True)
+    assert "shop/settings. The history has no copy of it" in shop.shown
+    assert "is restored" not in shop.shown
