@@ -218,7 +218,28 @@ def test_forged_pvc_cannot_take_the_retained_volume_of_another(shop):
 
 
 KEYS = st.sampled_from(
-    "metadata spec template containers ports status conditions ownerReferences labels annotations managedFields fieldsV1 name replicas rules subjects roleRef data uid generation".split()
+    [
+        "metadata",
+        "spec",
+        "template",
+        "containers",
+        "ports",
+        "status",
+        "conditions",
+        "ownerReferences",
+        "labels",
+        "annotations",
+        "managedFields",
+        "fieldsV1",
+        "name",
+        "replicas",
+        "rules",
+        "subjects",
+        "roleRef",
+        "data",
+        "uid",
+        "generation",
+    ]
 )
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers(0, 2) | st.sampled_from(["", "x", "\ud800"]),
