@@ -279,3 +279,13 @@ def test_no_contents_of_an_entry_stop_the_others(monkeypatch, kind, exists, bodi
     assert "shop/settings" in shop.changes("shop/settings", "shop/bad")
     shop.undo(privileged=flags, replace=flags)
     assert shop.read(lost)
+
+
+def test_workload_is_not_started_while_its_pvc_is_still_terminating(shop):
+    claim = shop.create(build("PersistentVolumeClaim", "data"))
+    shop.record("DELETE", claim, {})
+    shop.update(claim, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+    pod = {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}
+    shop.delete(shop.create(build("Deployment", "db", spec={"template": {"spec": pod}})))
+    assert (shop.undo(privileged=True), shop.calls) == (1, [])
+    assert "It would start without the data of PVC shop/data" in shop.shown

@@ -4,15 +4,20 @@ retention period ends.
 
 import shlex
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
+from countersign.features.undo.cli.discard_history import (
+    confirm_and_delete_entries,
+    delete_entries,
+    discard_history_entries,
+    list_entries_of_namespace,
+)
 from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.released_volumes import (
     check_has_own_record,
@@ -103,11 +108,11 @@ def discard_retained_data(
     others = [each for each in others if each.name not in unused]
     entries = []
     if all(each.is_namespace or each.is_for_released_volume for each in chosen):
-        entries = _list_entries_of_namespace(HistoryStore(cluster), name, others)
+        entries = list_entries_of_namespace(HistoryStore(cluster), name, others)
     if chosen:
         _discard_deletions(cluster, terminal, chosen, retained, name, entries, yes=yes)
     elif entries:
-        _discard_entries(
+        confirm_and_delete_entries(
             cluster, terminal, entries, name, f"the objects in namespace {name}", yes=yes
         )
     elif not others:
@@ -117,25 +122,6 @@ def discard_retained_data(
             f"Still retained: {record.target_description}. To discard it, run: {get_program_name()} discard {record.name}"
         )
     return int(bool(others and not chosen and not entries))
-
-
-def _list_entries_of_namespace(
-    store: HistoryStore, name: str, remaining: Sequence[DeletionRecord]
-) -> list[HistoryEntry]:
-    """The entries of the namespace `name`, except those that the `remaining` deletions need. Empty
-    if that is also the name of a change or of another cluster-scoped object.
-    """
-    named = store.list_entries(HistoryFilter(names=[name]), include_copies=True)
-    if any(each.place.effective_namespace != name for each in named):
-        return []
-    if not any(each.place.effective_namespace == name for each in store.listed_entries):
-        return []
-    scopes = [each.approved_deletion for each in remaining if each.approved_deletion]
-    return [
-        entry
-        for entry in store.list_entries(HistoryFilter(namespace=name), include_copies=True)
-        if not any(each.includes_history_entry(entry) for each in scopes)
-    ]
 
 
 def _discard_deletions(
@@ -199,7 +185,7 @@ def _discard_deletions(
         annotate_deletion_record(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait_until_discarded(cluster, terminal, chosen, volumes)
     if entries:
-        _delete_entries(cluster, entries, only_secret_values=False)
+        delete_entries(cluster, entries, only_secret_values=False)
     terminal.print_line(
         style_green("Done."),
         f" Volumes deleted: {len(released)}. Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
@@ -280,92 +266,6 @@ def _describe_remaining_history(cluster: KubectlClient) -> str:
         if count
         else ""
     )
-
-
-def discard_history_entries(
-    cluster: KubectlClient,
-    terminal: Terminal,
-    name: str,
-    *,
-    yes: bool = False,
-    only_secret_values: bool = False,
-) -> int:
-    """Deletes one recorded change, or all recorded changes of one object.
-
-    With `only_secret_values`, only a Secret's old values are deleted, and `changes` still lists the change.
-    Raises CountersignError.
-    """
-    store = HistoryStore(cluster)
-    entries = [
-        each
-        for each in store.select_entries(HistoryFilter(names=[name]), include_copies=True)
-        if not only_secret_values or each.place.qualified_resource == "secrets"
-    ]
-    if not entries:
-        raise CountersignError(
-            f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
-        )
-    what = ", ".join(sorted({each.place.display_name for each in entries}))
-    _discard_entries(
-        cluster, terminal, entries, name, what, yes=yes, only_secret_values=only_secret_values
-    )
-    return 0
-
-
-def _discard_entries(
-    cluster: KubectlClient,
-    terminal: Terminal,
-    entries: Sequence[HistoryEntry],
-    name: str,
-    what: str,
-    *,
-    yes: bool,
-    only_secret_values: bool = False,
-) -> None:
-    terminal.print_line(
-        style_bold(
-            f"Permanently delete the recorded previous versions of {what} (history entries: {len(entries)}). Live objects are not affected."
-        )
-    )
-    if (
-        not yes
-        and prompt_user(
-            terminal,
-            f"These changes can then no longer be undone. To continue, type {name}: ",
-            "--yes",
-        )
-        != name
-    ):
-        raise CountersignError("Cancelled. Nothing was changed.")
-    _delete_entries(cluster, entries, only_secret_values=only_secret_values)
-    terminal.print_line(
-        style_green("Done."), " Backups of etcd may still contain the previous values."
-    )
-
-
-def _delete_entries(
-    cluster: KubectlClient, entries: Sequence[HistoryEntry], *, only_secret_values: bool
-) -> None:
-    """Raises KubectlError."""
-    store = HistoryStore(cluster)
-    # The operator deletes the entries of a discarded deletion itself.
-    left = {each.name for each in store.list_entries(HistoryFilter(), include_copies=True)}
-
-    def delete_entry(entry: HistoryEntry) -> None:
-        resources = [] if only_secret_values else ["configmaps"]
-        if entry.sealed:
-            resources.append("secrets")
-        for resource in resources:
-            try:
-                cluster.send_raw_request("delete", f"{store.root}/{resource}/{entry.name}")
-            except KubectlError as error:
-                if not error.is_not_found:
-                    raise
-
-    calls = [partial(delete_entry, each) for each in entries if each.name in left]
-    # The first goes alone: where discarding requires approval, each denial opens a change request.
-    for batch in filter(None, (calls[:1], calls[1:])):
-        run_concurrently(*batch)
 
 
 def _wait_until_discarded(

@@ -333,7 +333,16 @@ class UndoRun:
         restore_pvcs(
             cluster, terminal, restorer, self._deletion_records, list(claims.values()), namespaces
         )
-        lacking = [place.namespaced_name for place in restorer.failed]
+        skipped = [
+            each.place
+            for each in steps
+            if each.action is UndoAction.CANNOT and each.wanted and not each.live
+        ]
+        lacking = [
+            place.namespaced_name
+            for place in (*restorer.failed, *skipped)
+            if place.qualified_resource == CLAIMS
+        ]
         steps = [each for each in steps if each.place not in claims]
         for step in steps:
             if step.action is UndoAction.CANNOT:

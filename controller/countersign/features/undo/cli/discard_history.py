@@ -1,0 +1,119 @@
+"""`discard` for history entries: those of one change, of one object, or of a namespace."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.terminal import Terminal, style_bold, style_green
+from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.retained_records import DeletionRecord, prompt_user
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.errors import CountersignError
+
+
+def list_entries_of_namespace(
+    store: HistoryStore, name: str, remaining: Sequence[DeletionRecord]
+) -> list[HistoryEntry]:
+    """The entries of the namespace `name`, except those that the `remaining` deletions need. Empty
+    if that is also the name of a change or of another cluster-scoped object.
+    """
+    named = store.list_entries(HistoryFilter(names=[name]), include_copies=True)
+    if any(each.place.effective_namespace != name for each in named):
+        return []
+    if not any(each.place.effective_namespace == name for each in store.listed_entries):
+        return []
+    scopes = [each.approved_deletion for each in remaining if each.approved_deletion]
+    return [
+        entry
+        for entry in store.list_entries(HistoryFilter(namespace=name), include_copies=True)
+        if not any(each.includes_history_entry(entry) for each in scopes)
+    ]
+
+
+def discard_history_entries(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    name: str,
+    *,
+    yes: bool = False,
+    only_secret_values: bool = False,
+) -> int:
+    """Deletes one recorded change, or all recorded changes of one object.
+
+    With `only_secret_values`, only a Secret's old values are deleted, and `changes` still lists the change.
+    Raises CountersignError.
+    """
+    store = HistoryStore(cluster)
+    entries = [
+        each
+        for each in store.select_entries(HistoryFilter(names=[name]), include_copies=True)
+        if not only_secret_values or each.place.qualified_resource == "secrets"
+    ]
+    if not entries:
+        raise CountersignError(
+            f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
+        )
+    what = ", ".join(sorted({each.place.display_name for each in entries}))
+    confirm_and_delete_entries(
+        cluster, terminal, entries, name, what, yes=yes, only_secret_values=only_secret_values
+    )
+    return 0
+
+
+def confirm_and_delete_entries(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    entries: Sequence[HistoryEntry],
+    name: str,
+    what: str,
+    *,
+    yes: bool,
+    only_secret_values: bool = False,
+) -> None:
+    """The user confirms by typing `name`. Raises CountersignError."""
+    terminal.print_line(
+        style_bold(
+            f"Permanently delete the recorded previous versions of {what} (history entries: {len(entries)}). Live objects are not affected."
+        )
+    )
+    if (
+        not yes
+        and prompt_user(
+            terminal,
+            f"These changes can then no longer be undone. To continue, type {name}: ",
+            "--yes",
+        )
+        != name
+    ):
+        raise CountersignError("Cancelled. Nothing was changed.")
+    delete_entries(cluster, entries, only_secret_values=only_secret_values)
+    terminal.print_line(
+        style_green("Done."), " Backups of etcd may still contain the previous values."
+    )
+
+
+def delete_entries(
+    cluster: KubectlClient, entries: Sequence[HistoryEntry], *, only_secret_values: bool
+) -> None:
+    """Raises KubectlError."""
+    store = HistoryStore(cluster)
+    # The operator deletes the entries of a discarded deletion itself.
+    left = {each.name for each in store.list_entries(HistoryFilter(), include_copies=True)}
+
+    def delete_entry(entry: HistoryEntry) -> None:
+        resources = [] if only_secret_values else ["configmaps"]
+        if entry.sealed:
+            resources.append("secrets")
+        for resource in resources:
+            try:
+                cluster.send_raw_request("delete", f"{store.root}/{resource}/{entry.name}")
+            except KubectlError as error:
+                # The garbage collector deletes an entry's Secret with its ConfigMap.
+                is_collected = resource == "secrets" and not only_secret_values
+                if not (error.is_not_found or (is_collected and error.is_forbidden)):
+                    raise
+
+    calls = [partial(delete_entry, each) for each in entries if each.name in left]
+    # The first goes alone: where discarding requires approval, each denial opens a change request.
+    for batch in filter(None, (calls[:1], calls[1:])):
+        run_concurrently(*batch)

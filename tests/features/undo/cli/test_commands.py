@@ -1,0 +1,140 @@
+"""The command lines of `undo`, `changes` and `discard`, and what `changes` prints."""
+
+import json
+
+import pytest
+
+from countersign.features.undo.cli import changes, discard, undo
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import render_time
+from tests.features.undo.cli._history import FORBIDDEN, STORE, build
+from tests.support.objects import HOUR, KIRO, NOW
+
+COMMANDS = {
+    "undo": undo.undo_command,
+    "changes": changes.changes_command,
+    "discard": discard.discard_command,
+}
+
+
+@pytest.fixture
+def run(shop, monkeypatch, capsys):
+    for module in (undo, changes, discard):
+        monkeypatch.setattr(module, "build_kubectl", lambda _: shop)
+        monkeypatch.setattr(module, "SystemClock", lambda: shop)
+
+    def run_command(line):
+        command, *arguments = line.split()
+        return COMMANDS[command](arguments), capsys.readouterr().out
+
+    return run_command
+
+
+def test_undo_without_arguments_only_lists(shop, run):
+    shop.lose()
+    status, said = run("undo")
+    assert (status, "no approved deletion to restore" in said, shop.calls) == (0, True, [])
+
+
+def test_undo_passes_its_flags_on_and_says_that_the_agent_is_active(shop, run):
+    shop.create(
+        build("AgentIdentity", "kiro", "", spec={"subjects": [{"kind": "User", "name": KIRO}]})
+    )
+    shop.lose()
+    shop.create(build("ConfigMap", "new"), KIRO)
+    status, said = run("undo --by kiro -n Shop --created --except cm/settings --yes")
+    assert (status, shop.calls, "suspend kiro" in said) == (0, [("delete", "new")], True)
+
+
+@pytest.mark.parametrize("line", ["undo -n shop --yes", "changes -n shop", "discard shop --yes"])
+def test_missing_permission_names_the_command_for_somebody_else(shop, run, line):
+    shop.errors["get", f"{STORE}/configmaps"] = FORBIDDEN
+    with pytest.raises(CountersignError) as caught:
+        run(line)
+    assert str(caught.value).endswith(line.removesuffix(" --yes"))
+
+
+@pytest.mark.parametrize("line", ["discard", "discard shop --all", "discard shop --secret shop/db"])
+def test_discard_takes_exactly_one_target(run, line):
+    with pytest.raises(SystemExit):
+        run(line)
+
+
+def test_discard_of_a_secrets_values_keeps_its_entry_and_other_kinds(shop, run):
+    shop.lose("db")
+    shop.delete(shop.create(build("Secret", "db")))
+    shop.errors["delete", "secrets"] = FORBIDDEN
+    with pytest.raises(CountersignError, match="lack that permission"):
+        run("discard --secret shop/db --yes")
+    shop.errors.clear()
+    assert (run("discard --secret shop/db --yes")[0], len(shop.list_entries())) == (0, 2)
+    assert run("discard --secret shop/db --yes")[0] == 0
+    assert "The history still has 2 changes" in run("discard --all --yes")[1]
+    shop.lose("plain")
+    with pytest.raises(CountersignError, match="The history has no Secret"):
+        run("discard --secret shop/plain --yes")
+
+
+def test_discard_leaves_a_copy_to_the_garbage_collector_but_not_an_entry(shop, run):
+    name = shop.delete(shop.create(build("Secret", "db")))
+    shop.errors["delete", STORE] = FORBIDDEN
+    with pytest.raises(CountersignError, match="lack that permission"):
+        run("discard shop --yes")
+    shop.errors = {("delete", "secrets"): FORBIDDEN}
+    assert (run("discard shop --yes")[0], shop.calls) == (0, [("delete", name)])
+
+
+def test_changes_has_one_row_for_each_object_and_a_diff_for_each_change(shop, run):
+    settings = shop.create(build("ConfigMap", "settings", data={"a": "1"}))
+    shop.update(settings, data={"a": "2"})
+    name = shop.delete(settings)
+    rows = [" ".join(each.split()) for each in run("changes")[1].splitlines()]
+    assert rows[1:3] == [
+        f"{name} 1s kiro changed, deleted configmaps shop/settings 2 yes data.a",
+        "Changes: 2. Objects: 1. NAME is each object's latest change.",
+    ]
+    said = run("changes cm/settings -n shop")[1]
+    assert '-  a: "1"\n+  a: "2"\n' in said
+    assert "-kind: ConfigMap" in said
+    assert "To undo one change" not in said
+
+
+def test_changes_lists_a_controllers_deletions_only_for_a_namespace(shop, run):
+    shop.delete(shop.create(build("ConfigMap", "old")), by="system:kube-controller-manager")
+    assert "No recorded change matches" in run("changes")[1]
+    assert " Kubernetes " in run("changes -n shop")[1]
+
+
+def test_changes_warns_of_evictions_that_concern_the_selection(shop, run):
+    shop.lose()
+    evicted = render_time(NOW - HOUR)
+    reach = {"deletions": {"kiro": evicted}, "updates": {"codex": evicted}}
+    shop.put(build("ConfigMap", "reach", STORE, data={"reach": json.dumps(reach)}))
+    said = run("changes --by kiro")[1]
+    assert (f"evicted some deletions by kiro up to {evicted}" in said, "codex" in said) == (
+        True,
+        False,
+    )
+    assert "evicted" not in run(f"changes --since {render_time(NOW)}")[1]
+    assert json.loads(run("changes -o json")[1])["reach"] == {
+        "codex": {"updates": evicted},
+        "kiro": {"oldest": "2026-11-22T12:00:05Z", "deletions": evicted},
+    }
+
+
+def test_commands_warn_if_the_history_is_off_or_cannot_be_written(shop, run):
+    shop.delete(shop.create(build("Secret", "db")))
+    assert "turned off" not in run("changes")[1]
+    shop.objects["clusterrolebindings", "", STORE]["metadata"]["annotations"] = {}
+    condition = {"type": "HistoryWritable", "status": "False", "message": "The quota is used up."}
+    shop.objects["protectedenvironments", "", "default"]["status"] = {"conditions": [condition]}
+    said = run("changes")[1]
+    assert ("turned off" in said, "The quota is used up." in said) == (True, True)
+    status, said = run("undo -n shop --yes")
+    assert (status, "The quota is used up." in said, len(shop.list_entries())) == (0, True, 2)
+
+
+def test_cluster_without_a_history_is_named(shop, run):
+    del shop.objects["clusterrolebindings", "", STORE]
+    with pytest.raises(CountersignError, match="has no change history"):
+        run("changes")
