@@ -5,10 +5,16 @@ import json
 import pytest
 
 from countersign.api.advance_retention import AdvanceRetention
+from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli import unretain
+from countersign.features.undo.cli.completion import list_restorable_names
 from countersign.features.undo.cli.discard import discard_retained_data
 from countersign.features.undo.cli.doctor import recommend_retaining_volumes
+from countersign.features.undo.cli.lost_data import list_lost_data
 from countersign.features.undo.cli.undo import print_restorable_deletions
 from countersign.features.undo.cli.unretain import unretain_bound_volumes
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.plan import UndoAction, UndoStep
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import (
@@ -229,3 +235,122 @@ def test_undo_of_an_application_says_whether_its_data_is_gone(cluster, finalizer
     assert cluster.undo("argocd/pay", yes=True) == 0
     assert ("The data is gone" in cluster.shown) is is_gone
     assert ("is restored." in cluster.shown) is not is_gone
+
+
+FLUX = ObjectLocation("kustomize.toolkit.fluxcd.io", "v1", "kustomizations", "shop", "all")
+GENERATOR = ObjectLocation("argoproj.io", "v1alpha1", "applicationsets", "argocd", "all")
+
+
+@pytest.mark.parametrize(
+    ("place", "spec", "is_gone"),
+    [
+        (FLUX, {"prune": True}, True),
+        (FLUX, {"prune": False}, False),
+        (FLUX, {"prune": False, "deletionPolicy": "Delete"}, True),
+        (FLUX, {"prune": True, "deletionPolicy": "Orphan"}, False),
+        (GENERATOR, {}, True),
+        (GENERATOR, {"syncPolicy": {"preserveResourcesOnDeletion": True}}, False),
+    ],
+)
+def test_data_of_a_deployer_is_gone_if_it_was_deleted_and_told_to_prune(place, spec, is_gone):
+    old = {"metadata": {"uid": "old"}, "spec": spec}
+    recreated = UndoStep(UndoAction.NOTHING, place, (), old, {"metadata": {"uid": "new"}})
+    assert bool(list_lost_data([recreated])) is is_gone
+    assert list_lost_data([recreated._replace(live=old)]) == []
+
+
+def test_undo_of_disks_leaves_out_an_excepted_pvc_and_says_what_is_restored(cluster):
+    data = cluster.add_released_disk()
+    cluster.add_released_disk(2, claim="logs")
+    assert list_restorable_names(cluster) == ["shop/logs-0", "shop", "shop/data-0"]
+    with pytest.raises(CountersignError, match="matches none of the selected PVCs"):
+        cluster.undo("shop", yes=True, without=["pvc/other"])
+    with pytest.raises(CountersignError, match="Cancelled"):
+        cluster.undo("shop", "n")
+    assert cluster.undo("shop", yes=True, without=["pvc/logs-0"]) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": data}
+    assert cluster.undo("shop/data-0", yes=True) == 0
+    assert "Already restored: PVC shop/data-0" in cluster.shown
+
+
+def test_disk_that_is_being_discarded_cannot_be_restored(cluster):
+    cluster.add_released_disk()
+    cluster.get_objects_by_name("configmaps")["released-1"]["metadata"]["annotations"][DISCARD] = (
+        "true"
+    )
+    with pytest.raises(CountersignError, match="being deleted now"):
+        cluster.undo("shop", yes=True)
+
+
+def test_name_that_matches_no_disk_is_looked_up_in_the_history(cluster):
+    cluster.add_released_disk()
+    with pytest.raises(CountersignError, match="No recorded change"):
+        cluster.undo("other", yes=True)
+
+
+def test_disk_is_not_chosen_without_a_terminal(cluster):
+    cluster.add_released_disk()
+    cluster.add_released_disk(2)
+    with pytest.raises(CountersignError, match="undo VOLUME"):
+        run_undo(cluster, cluster.build_redirected_terminal(), "shop", LATER)
+
+
+def test_discard_of_a_namespace_deletes_all_its_released_disks(cluster):
+    cluster.add_released_disk()
+    cluster.add_released_disk(2, claim="logs")
+    assert (cluster.discard("shop"), cluster.get_objects_by_name("persistentvolumes")) == (0, {})
+    assert "the retained data of namespace shop" in cluster.shown
+
+
+def replace_pvc_of_a_workload(cluster, **spec):
+    pod = {"volumes": [{"persistentVolumeClaim": {"claimName": "data-0"}}]}
+    old = build_manifest("StatefulSet", "db", "shop", "apps/v1", template={"spec": pod}, **spec)
+    cluster.add_retained_deletion("shop", claims=1, copies=[old])
+    cluster.namespace("shop")
+    cluster.add_bound_disk()
+    cluster.objects["persistentvolumes", "", "new-data-0"]["metadata"] = {"name": "new-data-0"}
+    cluster.put(old | {"metadata": old["metadata"] | {"uid": "newer"}})
+    return cluster.undo("shop", yes=True, replace=True, accept_loss=True)
+
+
+def test_replaced_pvc_keeps_its_disk_and_its_workload_is_recreated(cluster):
+    assert replace_pvc_of_a_workload(cluster) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": "pv-shop-1-0"}
+    assert cluster.patches["new-data-0"]["spec"] == {"persistentVolumeReclaimPolicy": "Retain"}
+    assert "whose reclaim policy is now Retain" in cluster.shown
+    assert cluster.get_objects_by_name("statefulsets")["db"]["metadata"]["uid"] != "newer"
+
+
+def test_pvc_is_not_replaced_if_its_workload_would_take_pvcs_along(cluster):
+    with pytest.raises(CountersignError, match="would delete its PVCs"):
+        replace_pvc_of_a_workload(
+            cluster, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete"}
+        )
+    assert cluster.get_bound_pvcs() == {"data-0": "new-data-0"}
+
+
+def test_unretain_asks_first_and_reports_a_volume_that_it_cannot_change(
+    cluster, monkeypatch, capsys
+):
+    monkeypatch.setattr(unretain, "build_kubectl", lambda _: cluster)
+    cluster.add_released_disk()
+    assert unretain.unretain_command([]) == 0
+    said = capsys.readouterr().out
+    assert ("being deleted: 1." in said, "No bound volume" in said) == (True, True)
+    cluster.add_bound_disk("live")
+    with pytest.raises(CountersignError, match="add --yes"):
+        unretain.unretain_command([])
+
+    def fail(*_):
+        raise KubectlError("It was modified.", "(Conflict)")
+
+    monkeypatch.setattr(cluster, "run_text", fail)
+    assert unretain.unretain_command(["--yes"]) == 1
+    said = capsys.readouterr().out
+    for words in (
+        "new-live   shop/live   Delete",
+        "Not changed: new-live.",
+        "again: 0.",
+        "Fix the errors",
+    ):
+        assert words in said

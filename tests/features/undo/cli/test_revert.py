@@ -4,7 +4,9 @@ import re
 
 import pytest
 
+from countersign.api.retained_volumes import LOST_KEY
 from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli import journal
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._history import (
     CONFLICT,
@@ -392,3 +394,104 @@ def test_object_of_an_approved_deletion_that_the_history_lacks_is_named(shop):
     assert (shop.undo("shop"), bool(shop.read(namespace))) == (1, True)
     assert "shop/settings. The history has no copy of it" in shop.shown
     assert "is restored" not in shop.shown
+
+
+def test_undo_does_not_wait_for_a_pvc_that_a_pod_still_uses(shop):
+    claim = shop.create(build("PersistentVolumeClaim", "data-0"))
+    target = {
+        "resource": "persistentvolumeclaims",
+        "namespace": "shop",
+        "name": "data-0",
+        "uid": claim["metadata"]["uid"],
+    }
+    shop.add_retained_deletion("shop", claims=1, target=target)
+    shop.update(claim, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+    for name, mounted in (("other", "logs"), ("db", "data-0")):
+        shop.create(
+            build(
+                "Pod", name, spec={"volumes": [{"persistentVolumeClaim": {"claimName": mounted}}]}
+            )
+        )
+    with pytest.raises(CountersignError, match="pod db still uses it"):
+        shop.undo("shop/data-0")
+
+
+def test_approved_deletion_is_not_restored_into_a_namespace_that_cannot_be_created(shop):
+    namespace = shop.read(build("Namespace", "shop", ""))
+    shop.approve_deletion(namespace)
+    shop.delete(namespace)
+    shop.errors["create", "/namespaces"] = FORBIDDEN
+    with pytest.raises(CountersignError, match="The namespace could not be created"):
+        shop.undo("shop")
+
+
+def test_approved_deletion_is_restored_after_a_rollback_removed_the_historys_binding(shop):
+    web = shop.create(build("Deployment", "web"))
+    shop.approve_deletion(web)
+    shop.delete(web)
+    del shop.objects["clusterrolebindings", "", STORE]
+    assert (shop.undo("shop/web"), bool(shop.read(web))) == (0, True)
+
+
+def test_operators_report_of_lost_objects_makes_the_undo_incomplete(shop):
+    web = shop.create(build("Deployment", "web"))
+    record = shop.approve_deletion(web)
+    shop.objects["configmaps", "countersign", record]["data"][LOST_KEY] = '["Secret db"]'
+    shop.delete(web)
+    assert (shop.undo("shop/web"), "backups: Secret db" in shop.shown) == (1, True)
+
+
+def test_secret_that_is_too_large_to_copy_is_not_overwritten(shop, monkeypatch):
+    change(shop, SECRET)
+    monkeypatch.setattr(journal, "MAX_BODY_BYTES", 10)
+    assert (shop.undo(), shop.calls, "too large" in shop.shown) == (1, [], True)
+
+
+def test_revert_warns_that_a_load_balancer_loses_its_address(shop):
+    service = shop.create(build("Service", "web", spec={"type": "ClusterIP"}))
+    shop.update(service, spec={"type": "LoadBalancer"})
+    assert (shop.undo(), "releases the address" in shop.shown) == (0, True)
+
+
+def test_agents_change_to_a_persons_newer_object_is_reverted_without_replacing_it(shop):
+    recreate(shop, SETTINGS, "", data={"a": "hers"})
+    shop.update(SETTINGS, data={"a": "agent's"})
+    assert (shop.undo(), shop.read(SETTINGS)["data"]) == (1, {"a": "hers"})
+
+
+@pytest.mark.parametrize(("kind", "status"), [("Ledger", 0), ("Secret", 1)])
+def test_object_that_its_controller_has_made_again_is_left_unless_it_is_a_secret(
+    shop, kind, status
+):
+    owner = refer_to(shop.create(SETTINGS)) | {"controller": True}
+    recreate(
+        shop,
+        build(kind, "derived", metadata={"ownerReferences": [owner]}, data={"a": "1"}),
+        "",
+        data={"a": "2"},
+    )
+    assert (shop.undo(), shop.calls) == (status, [])
+
+
+@pytest.mark.parametrize(("name", "status"), [("default", 0), ("other", 1)])
+def test_only_the_default_account_that_kubernetes_has_made_again_is_replaced(shop, name, status):
+    account = build("ServiceAccount", name)
+    shop.delete(shop.create(account | {"imagePullSecrets": [{"name": "registry"}]}))
+    shop.create(account)
+    assert (shop.undo(), "imagePullSecrets" in shop.read(account)) == (status, not status)
+
+
+def test_changes_says_what_is_undone_and_what_is_gone(shop):
+    change(shop)
+    shop.undo()
+    shop.delete(shop.create(build("ConfigMap", "scratch"), KIRO), by="")
+    shop.delete(shop.create(build("ConfigMap", "own"), KIRO))
+    shop.create(build("ConfigMap", "new"), KIRO)
+    said = shop.changes(by="kiro")
+    for name, verdict in (
+        ("settings", "already undone"),
+        ("own", "no: the object was not found"),
+        ("new", "yes, with --created"),
+    ):
+        assert re.search(f"shop/{name} +\\d +{verdict}", said), said
+    assert "scratch" not in said

@@ -104,7 +104,7 @@ def _find_end_of_upgrade(
     the update that changes its status. None if Helm was stopped before that.
     """
     release = parse_record_name(made.place)[0]
-    updates = []
+    updates: list[datetime] = []
     for change in sorted(record_changes, key=lambda each: each.entry.at):
         entry = change.entry
         if entry.at <= made.at or parse_record_name(entry.place)[0] != release:

@@ -79,11 +79,13 @@ def _is_valid_field(field: Any) -> bool:
             return True
         case [str(first), *_]:
             return first not in ("apiVersion", "kind", "metadata", "status")
-    return False
+        case _:
+            return False
 
 
 def _is_valid_step(step: Any) -> bool:
     match step:
         case {"name": str(), "at": int(index)}:
             return 0 <= index < _MAX_LIST_INDEX
-    return isinstance(step, str)
+        case _:
+            return isinstance(step, str)
