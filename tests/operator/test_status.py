@@ -81,3 +81,21 @@ def test_oversized_status_field_is_truncated_and_other_fields_are_written():
     assert fitting["eligibleReviewers"][-2:] == ["r1022", "and 7 more"]
     assert len(fitting["approvals"][-1]["key"]) == 63
     assert len(fitting["conditions"][0]["message"]) == 4096
+
+
+async def test_status_is_written_again_after_a_write_without_an_answer():
+    class LosingApi(MemoryApi):
+        async def patch(self, path, body, **options):
+            answer = await super().patch(path, body, **options)
+            if body["status"].get("lost"):
+                raise ApiError(504, "timeout")
+            return answer
+
+    world = InMemoryCluster()
+    meta = create_agent_identity(world)
+    writer = StatusWriter(LosingApi(world=world), ManualClock())
+    await writer.write_status(StatusReport("agentidentities", meta, (), {"lost": False}))
+    with pytest.raises(ApiError):
+        await writer.write_status(StatusReport("agentidentities", meta, (), {"lost": True}))
+    await writer.write_status(StatusReport("agentidentities", meta, (), {"lost": False}))
+    assert world.get("agentidentities", "kiro")["status"]["lost"] is False

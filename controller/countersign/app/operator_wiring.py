@@ -39,6 +39,7 @@ from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.compile import AdmissionCompiler
 from countersign.operator.protection.drift import ProtectionDriftReconciler
+from countersign.operator.protection.label_policy import LabellingStatusReconciler
 from countersign.operator.protection.lockdown import LockdownReconciler, build_lockdown_condition
 from countersign.operator.protection.observed_owners import DataOwnerTracker
 from countersign.operator.protection.reconciler import (
@@ -143,6 +144,7 @@ def build_operator(
     enforcing = (outage, tampering, protection)
     reporting = (
         bulletin,
+        LabellingStatusReconciler(operator_context.statuses, lambda: writer.labelling_error),
         *(reconciler for each in extensions for reconciler in each.before_requests),
         _build_change_request_reconcilers(operator_context, retainer, label_history),
         *(reconciler for each in extensions for reconciler in each.after_requests),

@@ -14,6 +14,8 @@ from countersign.kube.errors import CountersignError, MalformedObjectError
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 """The Accept header for a list of which we only need the metadata."""
 
+_TRANSIENT_STATUSES: Final = frozenset({0, 408, 429, *range(500, 600)})
+
 
 class ApiError(CountersignError):
     """The API server answered with an error, or not at all (`status` 0)."""
@@ -21,6 +23,11 @@ class ApiError(CountersignError):
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
         self.status = status
+
+    @property
+    def is_transient(self) -> bool:
+        """Whether the API server was busy or out of reach. A write may then have been stored."""
+        return self.status in _TRANSIENT_STATUSES
 
 
 class NotFoundError(ApiError):

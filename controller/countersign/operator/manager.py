@@ -37,7 +37,7 @@ ReconcileStep = Callable[[], Awaitable[datetime | None]]
 
 
 class Reconciler(Protocol):
-    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot, /) -> datetime | None:
         """Reconcile once. Return when to run again, or None. Raises CountersignError."""
 
 

@@ -29,12 +29,16 @@ class StatusWriter:
         self._clock = clock
         # Statuses are cached as serialized JSON, which needs a quarter of the memory.
         self._seen: defaultdict[str, dict[str, tuple[str, bytes]]] = defaultdict(dict)
+        # The UIDs of objects whose last write got no answer. It may be stored, so the next report
+        # is written even if it equals the cache.
+        self._unconfirmed: set[str] = set()
 
     def handle_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
         """Updates the cache from a watch event on one of our custom resources."""
         name = get_name(document)
         if event == "DELETED":
             self._seen[plural].pop(name, None)
+            self._unconfirmed.discard(get_uid(document))
         else:
             self._cache_status(plural, name, get_uid(document), get_mapping(document, "status"))
 
@@ -63,7 +67,8 @@ class StatusWriter:
                 "observedGeneration": meta.generation,
             },
         )
-        if all(old.get(key) == value for key, value in new.items()):
+        is_unchanged = all(old.get(key) == value for key, value in new.items())
+        if is_unchanged and meta.uid not in self._unconfirmed:
             return False
         body = {"metadata": {"uid": meta.uid}, "status": new}
         # Cache the status before writing it: another reconciler may report at the same time, and
@@ -77,9 +82,12 @@ class StatusWriter:
         except (NotFoundError, ConflictError):
             self._cache_status(status_update.plural, meta.name, meta.uid, old)
             return False
-        except ApiError:
+        except ApiError as error:
+            if error.is_transient:
+                self._unconfirmed.add(meta.uid)
             self._cache_status(status_update.plural, meta.name, meta.uid, old)
             raise
+        self._unconfirmed.discard(meta.uid)
         self.handle_watch_event(status_update.plural, "MODIFIED", answer)
         return True
 

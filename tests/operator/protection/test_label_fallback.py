@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from countersign.api.names import LABEL_AGENT
 from countersign.kube.api import ApiError
+from countersign.operator.protection.label_policy import LabellingStatusReconciler
 from tests.operator.protection._protected import (
     API,
     COLLECTIONS,
@@ -80,3 +81,14 @@ async def test_rejected_label_policy_is_retried_after_a_minute():
     world.clock.forward(timedelta(seconds=61))
     await world.maintain()
     assert list_mutating_objects(world) == POLICY
+
+
+def test_condition_exists_only_while_the_labelling_webhook_is_rejected(story, operator):
+    def report(error):
+        operator.reconcile_once(LabellingStatusReconciler(operator.statuses, lambda: error))
+        return story.world.get("protectedenvironments", "default")["status"]["conditions"]
+
+    [condition] = report(ApiError(403, "no mutating webhooks"))
+    assert (condition["type"], condition["status"]) == ("LabelsSet", "False")
+    assert "no mutating webhooks" in condition["message"]
+    assert report(None) == []

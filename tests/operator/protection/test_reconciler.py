@@ -385,9 +385,11 @@ class TestApplyingThePlan:
         async def maintain(*_):
             raise ApiError(403, "somebody's policy")
 
+        story.add_environment("all", protectFrom="People")
         monkeypatch.setattr(operator.kept, "apply_admission_objects", maintain)
         with pytest.raises(ApiError, match="somebody's policy"):
             operator.reconcile_once(operator.protection)
+        assert self.get_namespace_labels(story, "payments")[LABEL_PROTECTED] == "People"
         in_force = (story.world.get("protectedenvironments", "default") or {})["status"][
             "conditions"
         ][0]

@@ -6,6 +6,9 @@ event that shows anything else is an attack or an accident, so the writer first 
 and then reports it. If the owning ClusterRole is gone, Countersign is being uninstalled, and
 nothing is restored.
 
+A write that fails does not stop the others. If it is the webhook configuration, fallback.py decides
+whether policies take its place.
+
 The loaded policies accept the webhook configuration only with the expected structure
 (policies/self_protection/webhook_shape.py). So a write with a new structure is retried until the
 API server has loaded the new policies. The policies that check the structure are written last: once
@@ -32,13 +35,21 @@ from countersign.kube.document import (
 )
 from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.operator.protection.diff import (
+    OWN_FIELD_MANAGER_PREFIX,
     Repair,
     TamperingKind,
     find_last_foreign_field_manager,
     list_differences,
     list_missing_fields,
 )
-from countersign.policies.objects import COLLECTIONS, AdmissionObject, get_collection_path
+from countersign.operator.protection.fallback import FallbackSwitch, has_same_webhooks
+from countersign.operator.protection.unconfirmed import UnconfirmedWrites
+from countersign.policies.objects import (
+    COLLECTIONS,
+    CONFIGURATION,
+    AdmissionObject,
+    get_collection_path,
+)
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
 from countersign.policies.self_protection.webhook_shape import (
     MUTATED_CONFIGURATION_MESSAGE,
@@ -46,20 +57,21 @@ from countersign.policies.self_protection.webhook_shape import (
 )
 
 _OWNER_PATH: Final = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER_CLUSTER_ROLE}"
+_CONFIGURATION_PATH: Final = (
+    f"{get_collection_path('ValidatingWebhookConfiguration')}/{CONFIGURATION}"
+)
 _CONFLICT_ATTEMPTS: Final = 5
 # more concurrent writes would take the API server's CPU away from other clients
 _MAX_CONCURRENT_WRITES: Final = 4
 _RETRY_PAUSE: Final = 0.1  # seconds between retries of a write
 _FORBIDDEN: Final = 403
+_UNPROCESSABLE: Final = 422
 _POLICY_LOAD_ATTEMPTS: Final = 50
 # How many retry pauses to wait until a new policy is loaded. The API server reloads policies about
 # once a second (k8s.io/apiserver policy/generic/policy_source.go).
 _PAUSES_UNTIL_LOADED: Final = 12
 
 _log = logging.getLogger(__name__)
-
-# the prefix of the field manager name in the operator's own writes
-_FIELD_MANAGER_PREFIX: Final = "countersign-operator"
 
 RepairCallback = Callable[[Repair], None]
 
@@ -146,6 +158,11 @@ class AdmissionObjectWriter:
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._tasks: set[asyncio.Task[None]] = set()
         self._watches = watches
+        self._watched_configuration: JsonObject | None = None
+        self._unconfirmed = UnconfirmedWrites(clock)
+        self._fallback = FallbackSwitch(clock, self._unconfirmed)
+        self.labelling_error: ApiError | None = None
+        """Why the last pass could not write the mutating webhook configuration."""
         for kind in COLLECTIONS:
             watches.add_listener(
                 get_collection_path(kind),
@@ -156,74 +173,74 @@ class AdmissionObjectWriter:
         """Write the desired admission objects, the last of which must be the webhook configuration,
         and delete obsolete ones.
 
-        Raises the first ApiError after trying all writes, or CannotDecideError while the objects are not
-        being watched.
+        It tries every object, and then raises the first ApiError. The mutating webhook configuration
+        is optional, so its error only goes into `labelling_error`. Raises CannotDecideError while
+        the objects are not being watched.
         """
-        *policies, configuration = admission_objects
-        semaphore, before = (
-            asyncio.Semaphore(_MAX_CONCURRENT_WRITES),
-            self._last_writes.get(configuration.path),
-        )
-        await self._apply_webhooks_if_policies_accept(configuration, semaphore)
-        changed = [
-            admission_object for admission_object in policies if self._needs_write(admission_object)
-        ]
+        *others, configuration = admission_objects
+        semaphore = asyncio.Semaphore(_MAX_CONCURRENT_WRITES)
+        optional = [each for each in others if each.kind == "MutatingWebhookConfiguration"]
+        policies = [each for each in others if each not in optional]
         # A new mutating webhook takes effect immediately, so the policies must already accept the
         # labels that it sets.
-        late = [
-            admission_object
-            for admission_object in changed
-            if admission_object.kind == "MutatingWebhookConfiguration"
-            and admission_object.path not in self._last_writes
-        ]
-        changed = [admission_object for admission_object in changed if admission_object not in late]
-        frames = [
-            admission_object
-            for admission_object in changed
-            if MUTATED_CONFIGURATION_MESSAGE in str(admission_object.body)
-        ]
-        answers = await asyncio.gather(
-            *(
-                self._apply_if_changed(admission_object, semaphore)
-                for admission_object in changed
-                if admission_object not in frames
-            )
-        )
-        answers += await asyncio.gather(
-            *(self._apply_if_changed(admission_object, semaphore) for admission_object in frames)
-        )
-        if answers and not any(answers):
-            self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
-        answers = [*answers, await self._apply_if_changed(configuration, semaphore)]
-        if answers[-1] is not None and not await self._are_required_webhooks_intact(configuration):
-            instead = list(build_fallback_policies_for_webhooks(configuration))
-            admission_objects = [*admission_objects, *instead]
-            answers += await asyncio.gather(
-                *(
-                    self._apply_if_changed(admission_object, semaphore)
-                    for admission_object in instead
-                )
-            )
-        unwanted = (self._existing | self._last_writes.keys()) - {
-            admission_object.path for admission_object in admission_objects
-        }
+        is_new = any(each.path not in self._last_writes for each in (*optional, configuration))
+
+        await self._apply_webhooks_if_policies_accept(configuration, semaphore)
+        errors = await self._apply_policies(policies, semaphore)
+        fallbacks: Sequence[AdmissionObject] = ()
+        is_covered = True
+        if error := await self._apply_if_changed(configuration, semaphore):
+            errors.append(error)
+            live = await self._read_configuration(configuration.path)
+            if has_same_webhooks(configuration, live):
+                self._fallback.note_stored(configuration)
+            elif self._fallback.should_fall_back(configuration, error, live):
+                fallbacks = list(build_fallback_policies_for_webhooks(configuration))
+                is_covered = not await self._apply_policies(fallbacks, semaphore)
+            else:
+                is_covered = False
+        else:
+            self._fallback.note_stored(configuration)
+
+        # An obsolete policy may be all that restricts agents until its replacement is stored.
+        obsolete: set[str] = set()
+        if is_covered:
+            wanted = {each.path for each in (*admission_objects, *fallbacks)}
+            obsolete = (self._existing | self._last_writes.keys()) - wanted
         # Wait for the new policies to load before deleting old objects, or before a new operator
         # becomes ready. In other cases, do not delay the next change.
-        if unwanted or ((late or before is None) and not any(answers)):
+        if obsolete or (is_new and not errors):
             await asyncio.sleep(self.get_seconds_until_policies_loaded())
-        answers += [
-            await self._apply_if_changed(admission_object, semaphore) for admission_object in late
-        ]
-        failed = next(filter(None, answers), None)
-        for path in unwanted:
-            async with self._locks[path]:
-                self._last_writes.pop(path, None)
-                await self._delete_obsolete_object(path)
-        if failed is not None:
-            raise failed
-        self._watches.check(
-            {get_collection_path(admission_object.kind) for admission_object in admission_objects}
+        self.labelling_error = next(iter(await self._apply_all(optional, semaphore)), None)
+        for path in obsolete:
+            if error := await self._delete_obsolete_object(path):
+                errors.append(error)
+        if errors:
+            raise errors[0]
+        self._watches.check({get_collection_path(each.kind) for each in (*policies, configuration)})
+
+    async def _apply_policies(
+        self, policies: Sequence[AdmissionObject], semaphore: asyncio.Semaphore
+    ) -> list[ApiError]:
+        changed = [each for each in policies if self._needs_write(each)]
+        frames = [each for each in changed if MUTATED_CONFIGURATION_MESSAGE in str(each.body)]
+        errors = await self._apply_all([each for each in changed if each not in frames], semaphore)
+        errors += await self._apply_all(frames, semaphore)
+        if len(errors) < len(changed):
+            self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
+        return errors
+
+    async def _apply_all(
+        self, objects: Sequence[AdmissionObject], semaphore: asyncio.Semaphore
+    ) -> list[ApiError]:
+        answers = await asyncio.gather(
+            *(self._apply_if_changed(each, semaphore) for each in objects)
         )
+        return [error for error in answers if error is not None]
+
+    def exists(self, admission_object: AdmissionObject) -> bool:
+        """Whether the cluster has this object, as far as is known. It may be outdated."""
+        return admission_object.path in self._existing or admission_object.path in self._last_writes
 
     async def apply_objects_needed_by_webhook(
         self, prerequisites: Sequence[AdmissionObject], configuration: AdmissionObject
@@ -291,6 +308,10 @@ class AdmissionObjectWriter:
                 try:
                     await self._apply_with_retry(desired_object)
                 except ApiError as error:
+                    if error.is_transient:
+                        # The write may be stored, so the previous one must not be restored.
+                        self._last_writes.pop(desired_object.path, None)
+                        self._unconfirmed.add(desired_object)
                     return error
         return None
 
@@ -304,6 +325,10 @@ class AdmissionObjectWriter:
             self._existing.add(path)
         else:
             self._existing.discard(path)
+        if path == _CONFIGURATION_PATH:
+            self._watched_configuration = None if event == "DELETED" else document
+            if path not in self._last_writes:
+                self._wake()  # Only a pass can restore it, or fall back.
         is_being_written = path in self._locks and self._locks[path].locked()
         known = self._last_writes.get(path)
         if is_being_written or (
@@ -325,6 +350,7 @@ class AdmissionObjectWriter:
             # Forget our last write, so that the next reconcile writes the object regardless of its
             # state.
             self._last_writes.pop(path, None)
+            self._known.discard(path)  # That write then reports the tampering.
             self._wake()
 
     async def _restore_if_tampered(self, path: str, event: str, document: JsonObject) -> None:
@@ -333,10 +359,11 @@ class AdmissionObjectWriter:
             known = self._last_writes.get(path)
             if known is None:
                 return
+            is_own_write = event != "DELETED" and self._unconfirmed.explains(path, document)
             # The watch event is from the operator's own write and arrived before the response, or
             # it shows a change that this write has already overwritten.
             if known.is_expected_watch_event(event, document):
-                if known.overwrote_foreign_change(document):
+                if known.overwrote_foreign_change(document) and not is_own_write:
                     self._on_repair(
                         self._build_tampering_repair_report(
                             known, TamperingKind.CHANGED, document, began
@@ -356,7 +383,7 @@ class AdmissionObjectWriter:
                 await self._delete_if_exists(path)
                 return
             # If the version is unchanged, the event was stale, and the object was already correct.
-            if _parse_resource_version(answer) != known.version:
+            if _parse_resource_version(answer) != known.version and not is_own_write:
                 self._on_repair(
                     self._build_tampering_repair_report(
                         known,
@@ -385,7 +412,7 @@ class AdmissionObjectWriter:
             else list_differences(last_write.state, strip_server_managed_fields(observed_object)),
             by=""
             if gone
-            else find_last_foreign_field_manager(observed_object, _FIELD_MANAGER_PREFIX),
+            else find_last_foreign_field_manager(observed_object, OWN_FIELD_MANAGER_PREFIX),
             seconds=self._clock.monotonic() - started_at,
         )
 
@@ -408,7 +435,7 @@ class AdmissionObjectWriter:
         if missing := list_missing_fields(desired_object.body, response):
             self._last_writes.pop(desired_object.path, None)
             raise ApiError(
-                0,
+                _UNPROCESSABLE,
                 f"A mutating policy or webhook changes {desired_object.kind} {desired_object.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
             )
         self._last_writes[desired_object.path] = _LastWrite.from_response(
@@ -447,7 +474,7 @@ class AdmissionObjectWriter:
         if (
             live is not None
             and desired_object.path not in self._known
-            and find_last_foreign_field_manager(live, _FIELD_MANAGER_PREFIX)
+            and find_last_foreign_field_manager(live, OWN_FIELD_MANAGER_PREFIX)
             and list_missing_fields(desired_object.body, live)
         ):
             self._on_repair(
@@ -491,32 +518,32 @@ class AdmissionObjectWriter:
         except NotFoundError:
             return None
 
-    async def _are_required_webhooks_intact(self, configuration: AdmissionObject) -> bool:
-        """Whether the live webhook configuration still sends all required requests to the webhook,
-        even though writing this configuration failed.
-        """
-        live = await self._get_if_exists(configuration.path)
-        return live is not None and not list_missing_fields(
-            configuration.body["webhooks"], live.get("webhooks") or []
-        )
+    async def _read_configuration(self, path: str) -> JsonObject | None:
+        try:
+            return await self._get_if_exists(path)
+        except ApiError:
+            return self._watched_configuration
 
-    async def _delete_obsolete_object(self, path: str) -> None:
+    async def _delete_obsolete_object(self, path: str) -> ApiError | None:
         """Delete an admission object that is no longer wanted.
 
         The chart's RBAC may not allow deleting one from another release. That only logs a warning,
         and does not block the other objects.
         """
         try:
-            await self._delete_if_exists(path)
+            async with self._locks[path]:
+                self._last_writes.pop(path, None)
+                await self._delete_if_exists(path)
         except ApiError as error:
             if error.status != _FORBIDDEN:
-                raise
+                return error
             _log.warning(
                 "%s is a guard from another release and is not updated: upgrade to that release, or delete it (%s)",
                 path,
                 error,
             )
         self._existing.discard(path)
+        return None
 
     async def _delete_if_exists(self, path: str) -> None:
         try:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from countersign.kube.document import JsonObject, get_list, get_string, render_canonical_json
 
+OWN_FIELD_MANAGER_PREFIX: Final = "countersign-operator"
 MAX_DIFF_LINES: Final = 20
 _MAX_VALUE_LENGTH: Final = 70  # the maximum length of each value in a diff line
 _ABSENT: Final = object()
@@ -69,7 +70,7 @@ def list_differences(desired: Any, observed: Any) -> tuple[str, ...]:
 
 def list_missing_fields(desired: Any, observed: Any) -> tuple[str, ...]:
     """Return diff lines for the desired fields that are missing or different. Fields that the API
-    server adds are ignored.
+    server adds are ignored, except in a selector, where each one narrows it.
     """
     lines = [
         f"{path}: {_format_diff_value(one)} -> {_format_diff_value(other)}"
@@ -98,7 +99,9 @@ def _iter_differing_leaves(
     desired: Any, observed: Any, path: str, *, only_desired: bool = False
 ) -> Iterator[tuple[str, Any, Any]]:
     if isinstance(desired, Mapping) and isinstance(observed, Mapping):
-        keys = desired if only_desired else sorted(desired.keys() | observed.keys())
+        keys = sorted(desired.keys() | observed.keys())
+        if only_desired and not path.endswith("Selector"):
+            keys = list(desired)
         for key in keys:
             step = f"{path}.{key}" if path else str(key)
             yield from _iter_differing_leaves(

@@ -288,6 +288,13 @@ class ProtectionReconciler:
                 identities, environments, reviewers, bundle, agents_only
             )
         except ApiError as error:
+            # The admission objects that were stored, and the fallback policies, select by the
+            # namespaces' labels.
+            levels = _compute_namespace_label_changes(cluster_state, environments)
+            await self._apply_protection_plan(
+                ProtectionPlan(levels, close_registration=False, reports=())
+            )
+            await self._update_authorizer_files(identities, bundle)
             # Somebody may be blocking the operator's writes of admission policies. Report that
             # before any other status.
             self._pending_reports.clear()
