@@ -85,6 +85,16 @@ def test_change_request_says_restorable_only_while_a_test_write_to_the_history_s
     assert kept.world.list_objects("configmaps", namespace=STORE) == []
 
 
+def test_permission_that_a_rollback_takes_from_the_operator_leaves_no_warning(kept, operator):
+    operator.api.failing[build_write_call("secrets")] = ApiError(
+        403, 'secrets is forbidden: User "countersign-operator" cannot create resource "secrets"'
+    )
+    operator.reconcile_once(operator.health)
+    assert (
+        list(check_history_writable(kept.world.list_objects("protectedenvironments"), STORE)) == []
+    )
+
+
 def test_status_condition_and_doctor_command_quote_the_history_write_error(kept, operator):
     def findings():
         operator.clock.forward(SOON)

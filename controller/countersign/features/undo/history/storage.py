@@ -118,6 +118,10 @@ async def probe_history_store(
             timeout=timeout,
         )
     except ApiError as error:
+        # A rollback takes this permission from the operator while it still runs. That says nothing
+        # about the webhook's writes, and an older operator would never clear the warning.
+        if 'cannot create resource "secrets"' in str(error):
+            return ""
         # Remove the test object's random name from the error, so that the same failure always gives
         # the same message.
         return " ".join(str(error).replace(entry.name, "trial").split())[:500]
