@@ -260,9 +260,11 @@ def test_request_ends_at_its_expiry_time():
 # ── rejection and losses ──────────────────────────────────────────────────────────────────────────
 
 
-def test_one_rejection_ends_the_request_even_if_its_reviewer_is_removed():
+def test_counted_rejection_ends_the_request_even_if_its_reviewer_is_removed():
     no = replace(
-        build_approval(ONE, "carol", verdict=ReviewerVerdict.REJECT, at=T3), comment="we need it"
+        build_approval(ONE, "carol", verdict=ReviewerVerdict.REJECT, at=T3),
+        comment="we need it",
+        counted=True,
     )
     for people in (
         PEOPLE,

@@ -72,6 +72,10 @@ class Oracle:
     made: dict[str, KnownSignature] = field(default_factory=dict)
     opened: dict[str, KnownChangeRequest] = field(default_factory=dict)
     """Keyed by the ChangeRequest's UID."""
+    admitted: set[tuple[str, str, str]] = field(default_factory=set)
+    """The ChangeRequest's UID, the reviewer and the signature of each rejection that the webhook
+    has admitted.
+    """
 
     # ── input from the fuzzer ──
 
@@ -447,15 +451,15 @@ class Oracle:
                 each["metadata"]["name"],
             ),
         )
-        if any(each["spec"]["decision"] == "Reject" for each in approvals) or self._more_is_lost(
-            act, request
-        ):
+        if self._more_is_lost(act, request):
             return False
         by_name = {each["metadata"]["name"]: each for each in held}
         for name in request["spec"]["environments"]:
             if (environment := self.world.get("protectedenvironments", name)) is not None:
                 by_name.setdefault(name, environment)
         judging = list(by_name.values())
+        if any(self._rejects(each, request, judging, now) for each in approvals):
+            return False
         if by_touch:
             return self._is_confirmed(act, request, approvals, judging, who, now)
         votes: dict[str, tuple[datetime, bool]] = {}
@@ -479,6 +483,20 @@ class Oracle:
             keys.add(made.public_key)
             votes[person] = vote
         return self._is_quorum(request, judging, votes, self._more_needed(request, who), now)
+
+    def _rejects(self, approval: Json, request: Json, judging: list[Json], now: datetime) -> bool:
+        spec = approval["spec"]
+        if spec["decision"] != "Reject":
+            return False
+        if (request["metadata"]["uid"], spec["reviewer"], spec["signature"]) in self.admitted:
+            return True
+        made = self.made.get(spec["signature"])
+        if made is None or not self._counts(approval, made, request, None, now):
+            return False
+        return not judging or any(
+            self._counts_for(environment, spec["reviewer"], made.hardware)
+            for environment in judging
+        )
 
     def _is_confirmed(
         self,
@@ -582,7 +600,7 @@ class Oracle:
         approval: Json,
         made: KnownSignature,
         request: Json,
-        who: OracleRequester,
+        who: OracleRequester | None,
         now: datetime,
     ) -> bool:
         person = self.world.get("reviewers", approval["spec"]["reviewer"])
@@ -616,29 +634,30 @@ class Oracle:
         """Whether the signature covers the statement alone, or the list in the Approval that
         includes the statement.
         """
+        purpose = spec["decision"].lower()
         if not spec.get("statements"):
-            return made.text == statement and made.namespace == f"approve@{GROUP}"
+            return made.text == statement and made.namespace == f"{purpose}@{GROUP}"
         own = f"{hashlib.sha256(statement.encode()).hexdigest()}  {spec['changeRequest']}"
         first, *lines, end = made.text.split("\n")
         is_list = (first, end, made.namespace) == (
             f"{GROUP}/v1alpha1/list",
             "",
-            f"approve-list@{GROUP}",
+            f"{purpose}-list@{GROUP}",
         )
         return is_list and lines == sorted({own, *spec["statements"]})
 
-    def _barred(self, request: Json, who: OracleRequester) -> set[str]:
+    def _barred(self, request: Json, who: OracleRequester | None) -> set[str]:
         asked = request["spec"]["requester"]
         identities = self.world.list_objects("agentidentities")
         named = [each for each in identities if each["metadata"]["name"] in asked.get("agents", [])]
         barred = {
             asked["username"],
-            who.user.username,
             *asked.get("sponsors", []),
             *(sponsor for each in named for sponsor in each["spec"].get("sponsors", [])),
             *identify(UserInfo(asked["username"]), identities).sponsors,
-            *who.sponsors,
         }
+        if who is not None:
+            barred |= {who.user.username, *who.sponsors}
         people = [
             [each["metadata"]["name"], *each["spec"]["usernames"]]
             for each in self.world.list_objects("reviewers")

@@ -137,6 +137,9 @@ class ApprovalStateMachine(ReviewStateMachine):
                 self.world.list_objects("approvals"),
                 key=lambda each: int(each["metadata"]["resourceVersion"]),
             )
+            if no:
+                uid = request["metadata"]["uid"]
+                self.oracle.admitted.add((uid, person, stored["spec"]["signature"]))
             purpose = REJECT if no else APPROVE
             self.oracle.note_signature(
                 stored["spec"]["signature"],

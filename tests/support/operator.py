@@ -21,6 +21,7 @@ from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CannotDecideError
 from countersign.operator.break_glass import BreakGlassReconciler
+from countersign.operator.change_request.orphans import OrphanedApprovalReconciler
 from countersign.operator.change_request.reconciler import ChangeRequestReconciler
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
@@ -148,6 +149,7 @@ class OperatorHarness:
         )
         by_type = {type(each): each for loop in parts.loops for each in loop._reconcilers}
         self.drift, self.glass = by_type[ProtectionDriftReconciler], by_type[BreakGlassReconciler]
+        self.orphans = by_type[OrphanedApprovalReconciler]
         self.lifecycle, self.keeping = (
             by_type[ChangeRequestReconciler],
             by_type[RetentionReconciler],

@@ -57,7 +57,8 @@ def build_http_request(body: bytes, extra: bytes = b"") -> bytes:
 
 class ScriptedService:
     """The object's name selects the behaviour: `sleep-SECONDS` waits, `raise` raises, `allow`
-    allows, `deadline` reports the deadline, and `unable` cannot decide. Any other name is denied.
+    allows, `deadline` reports the deadline, `unable` cannot decide, and `revocation` allows only a
+    revocation. Any other name is denied.
     """
 
     async def answer_admission_request(
@@ -71,6 +72,8 @@ class ScriptedService:
                 raise RuntimeError("a bug")
             case "allow":
                 return AdmissionAnswer(allowed=True, reason=Reason.NOT_HELD)
+            case "revocation":
+                return AdmissionAnswer(allowed=request.is_revocation, reason=Reason.UNCHECKED)
             case "unable":
                 return AdmissionAnswer(
                     allowed=False, reason=Reason.UNABLE, message="it cannot decide"

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from countersign.api.names import HEARTBEAT_RESPONSE
+from countersign.policies.objects import REVOCATION_PATH, VALIDATE_PATH
 from countersign.webhook import routes
 from tests.support.webhook import (
     build_admission_review,
@@ -50,6 +51,12 @@ def test_invalid_admission_review_gets_400_with_a_one_sentence_reason(shared, bo
     status, text = shared.send_http_request("POST", "/validate", body)
     assert (status, words in text) == (400, True), text
     assert re.fullmatch(r"[A-Z][^\n]*\.", text), "one sentence"
+
+
+@pytest.mark.parametrize("url", ["/validate", VALIDATE_PATH, REVOCATION_PATH])
+def test_only_the_path_of_the_entry_that_fails_open_marks_a_revocation(shared, url):
+    _, text = shared.send_http_request("POST", url, build_admission_review("revocation"))
+    assert json.loads(text)["response"]["allowed"] is (url == REVOCATION_PATH)
 
 
 def test_last_value_of_a_duplicate_json_key_is_used_everywhere(shared):

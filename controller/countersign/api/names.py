@@ -45,6 +45,7 @@ ANNOTATION_REPLICAS: Final = f"{GROUP}/replicas"
 ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
+ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
 """Annotations on a ChangeRequest (docs/rules.md, Who may write what). Lists have one item per line.
 """
 REASON_TARGET_CHANGED: Final = "TargetChanged"

@@ -389,6 +389,8 @@ class ChangeRequest:
     """
     expired_at: datetime | None = None
     withdrawn_by: str = ""
+    verified_rejection: str = ""
+    """The digest of the rejection that the webhook has verified, if any."""
     sponsor_usernames: tuple[str, ...] = field(default=(), compare=False)
     """The usernames of the sponsors, who may withdraw the request. Only admission policies read
     them.
@@ -413,6 +415,8 @@ class Approval:
     comment: str
     signature: str
     statements: tuple[str, ...] = ()
+    counted: bool = False
+    """Whether the status says that the operator has counted it. Only a rejection relies on that."""
 
 
 @dataclass(frozen=True, slots=True)

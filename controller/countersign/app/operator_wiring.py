@@ -28,6 +28,7 @@ from countersign.operator.break_glass import BreakGlassReconciler, build_break_g
 from countersign.operator.certificate import CertificateRotator
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.labels import LabelHistory
+from countersign.operator.change_request.orphans import OrphanedApprovalReconciler
 from countersign.operator.change_request.reconciler import ChangeRequestReconciler, CleanupSettings
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.context import OperatorContext
@@ -147,6 +148,7 @@ def build_operator(
         LabellingStatusReconciler(operator_context.statuses, lambda: writer.labelling_error),
         *(reconciler for each in extensions for reconciler in each.before_requests),
         _build_change_request_reconcilers(operator_context, retainer, label_history),
+        OrphanedApprovalReconciler(operator_context.api),
         *(reconciler for each in extensions for reconciler in each.after_requests),
         ProtectionDriftReconciler(
             operator_context.api, operator_context.event_recorder, operator_context.metrics

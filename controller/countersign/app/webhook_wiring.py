@@ -61,7 +61,13 @@ class WebhookServices:
 def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> WebhookServices:
     api, clock, state, log = adapters.api, adapters.clock, adapters.state, adapters.log
     dependencies = WebhookDependencies(
-        state, adapters.live, clock, log, adapters.metrics, SchemaResourceParsers()
+        state,
+        adapters.live,
+        clock,
+        log,
+        adapters.metrics,
+        SchemaResourceParsers(),
+        adapters.requests,
     )
     evaluator = ChangeEvaluator(
         dependencies.parsers,

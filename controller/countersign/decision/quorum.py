@@ -40,6 +40,7 @@ from countersign.decision.votes import (
     Vote,
     check_approval_creator,
     check_reviewer_may_approve,
+    compute_rejection_digest,
     find_current_sponsors,
     is_web_ui_account,
     rebuild_request_text_to_verify,
@@ -192,9 +193,8 @@ def count_approvals(
     # Keyed by normalized username, because one person may have two Reviewers
     signed: dict[str, str] = {}
     keys: set[bytes] = set()
-    invalid_approvals: dict[str, str] = {}
-    rejection = next(
-        (approval for approval in approvals if approval.verdict is ReviewerVerdict.REJECT), None
+    rejection, invalid_approvals = _find_valid_rejection(
+        approvals, request, cluster_state, quorum_environments, now
     )
     for approval in approvals[:MAX_APPROVALS]:
         if approval.verdict is not ReviewerVerdict.APPROVE:
@@ -262,6 +262,35 @@ def count_approvals(
         confirmer=by.meta.name if by else "",
         confirmation=confirmation,
     )
+
+
+def _find_valid_rejection(
+    approvals: Iterable[Approval],
+    request: ChangeRequest,
+    snapshot: Snapshot,
+    environments: tuple[ProtectedEnvironment, ...],
+    now: datetime,
+) -> tuple[Approval | None, dict[str, str]]:
+    """The first rejection that counts, and why those before it do not.
+
+    The webhook may not have seen a rejection (policies/revocations.py). Once it or the operator has
+    verified one, it stays valid, whatever happens to the reviewer's keys.
+    """
+    invalid: dict[str, str] = {}
+    for approval in approvals:
+        if approval.verdict is not ReviewerVerdict.REJECT:
+            continue
+        if approval.counted or compute_rejection_digest(approval) == request.verified_rejection:
+            return approval, invalid
+        try:
+            barred = _find_ineligible_approvers(request, snapshot, None)
+            vote, _ = _verify_approval(approval, request, snapshot, barred, now)
+            _check_counts_for_any_environment(vote, environments, snapshot)
+        except ApprovalRefused as refusal:
+            invalid[approval.meta.name] = str(refusal)
+        else:
+            return approval, invalid
+    return None, invalid
 
 
 def validate_new_approval(

@@ -43,6 +43,10 @@ class Request:
     """Parsed by `document.parse`, like `old_object`."""
     old_object: JsonObject | None
     dry_run: bool
+    is_revocation: bool = False
+    """Whether the API server sent it as a rejection or as the removal of a key, which it would also
+    allow without an answer (policies/revocations.py).
+    """
 
     @property
     def kind(self) -> GroupResource:

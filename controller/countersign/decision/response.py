@@ -25,6 +25,7 @@ class Reason(StrEnum):
     COVERED = "CoveredByNamespace"
     ACCEPTED = "Accepted"  # Allowed: a valid write to one of our custom resources
     GLASS_BROKEN = "GlassBroken"  # Allowed: a person has activated break-glass
+    UNCHECKED = "Unchecked"  # Allowed: a revocation on which Countersign could not decide
     PENDING = "Pending"  # Denied: waiting for approval
     REJECTED = "Rejected"  # Denied: a reviewer rejected it
     # Denied: this agent has another change request in the same namespace that is pending, or was

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 from functools import lru_cache
+from hashlib import sha256
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
@@ -151,6 +152,11 @@ def check_approval_creator(approval: Approval, creator: UserInfo, cluster_state:
             )
         case Human():
             return
+
+
+def compute_rejection_digest(rejection: Approval) -> str:
+    """Identifies a rejection before the API server has stored it, when it has no UID yet."""
+    return sha256(f"{rejection.reviewer}\n{rejection.signature}".encode()).hexdigest()
 
 
 def is_web_ui_account(creator: UserInfo, cluster_state: Snapshot) -> bool:

@@ -62,6 +62,7 @@ RECORDS: Final = ("changerequests", "approvals")
 NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")
 
 VALIDATE_PATH: Final = f"/validate{OUTAGE_HINT_PATH}"
+REVOCATION_PATH: Final = "/validate/revocation"
 
 # A long selector is slow, since the API server validates each name in it whenever it parses it.
 _MAX_SELECTOR_NAMES: Final = 200

@@ -1,5 +1,6 @@
 """Validates a new Approval at admission, so that its author is told exactly why it is invalid."""
 
+import logging
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
@@ -11,12 +12,15 @@ from countersign.decision.quorum import validate_new_approval
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.scale_to_zero import check_target_unchanged
-from countersign.decision.votes import ApprovalRefused
+from countersign.decision.votes import ApprovalRefused, compute_rejection_digest
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
 from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
 
+_log: Final = logging.getLogger(__name__)
+
+_NOTE_TIMEOUT: Final = 2.0
 _RECENT_SECONDS: Final = 1.0
 """How long an Approval counts as recent. A watch normally delivers it within milliseconds."""
 
@@ -81,6 +85,8 @@ class ApprovalValidator:
             return add_log_fields(
                 answer, {**log_fields, "fault": refused.fault.value}, {"fault": refused.fault.value}
             )
+        if approval.verdict is ReviewerVerdict.REJECT and not request.dry_run:
+            await self._note_verified_rejection(approval, deadline)
         self._recent_approvals.add(approval.change_request)
         answer = add_audit_annotations_and_log_fields(
             request, live_read.snapshot, AllowVerdict(Reason.ACCEPTED)
@@ -88,6 +94,19 @@ class ApprovalValidator:
         return add_log_fields(
             answer, {**log_fields, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer}
         )
+
+    async def _note_verified_rejection(self, rejection: Approval, deadline: float) -> None:
+        """Keeps the rejection valid if its key is removed before the operator has counted it. A
+        failure does not stop the rejection.
+        """
+        try:
+            await self._dependencies.rejections.note_rejection(
+                rejection.change_request,
+                compute_rejection_digest(rejection),
+                timeout=self._dependencies.compute_step_timeout(deadline, _NOTE_TIMEOUT),
+            )
+        except CannotDecideError as error:
+            _log.warning("a verified rejection was not noted: %s", error)
 
     async def _check_target_unchanged(self, change_request: ChangeRequest, deadline: float) -> None:
         """Raises ApprovalRefused if the target has changed since its deletion was requested."""

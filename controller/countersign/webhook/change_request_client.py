@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from countersign.api.names import ANNOTATION_LOG, GROUP, VERSION
+from countersign.api.names import ANNOTATION_LOG, ANNOTATION_REJECTION, GROUP, VERSION
 from countersign.api.types import ChangeRequest
 from countersign.api.v1alpha1 import parse_change_request, render_change_request
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
@@ -44,6 +44,14 @@ class ApiChangeRequestStore:
                 ) from error
             raise CannotDecideError(f"no change request could be written ({error}).") from error
         return True
+
+    async def note_rejection(self, name: str, digest: str, *, timeout: float) -> None:
+        """Raises CannotDecideError."""
+        patch = {"metadata": {"annotations": {ANNOTATION_REJECTION: digest}}}
+        try:
+            await self._api.patch(f"{_PATH}/{name}", patch, timeout=timeout)
+        except ApiError as error:
+            raise CannotDecideError(f"{name} could not be annotated ({error}).") from error
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
         """Return the change request, or None if it does not exist or cannot be parsed, in which

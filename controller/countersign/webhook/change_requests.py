@@ -33,9 +33,10 @@ from countersign.signatures.statement import (
     list_valid_names_for_change_request,
     render_text_to_sign,
 )
+from countersign.webhook.dependencies import RejectionNotes
 
 
-class ChangeRequestStore(Protocol):
+class ChangeRequestStore(RejectionNotes, Protocol):
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
         """Create the change request, or return False if its name is taken.
 

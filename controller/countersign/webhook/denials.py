@@ -11,7 +11,13 @@ from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.advice import build_advice_for_denial_message
 from countersign.decision.confirmation import find_reviewer_if_actor_may_self_confirm
-from countersign.decision.decide import AllowVerdict, DecisionFacts, DenyVerdict, is_dry_run_allowed
+from countersign.decision.decide import (
+    AllowVerdict,
+    DecisionFacts,
+    DenyVerdict,
+    Verdict,
+    is_dry_run_allowed,
+)
 from countersign.decision.earlier_signatures import explain_how_previous_request_ended
 from countersign.decision.emergency import get_active_lockdown
 from countersign.decision.limits import ReachedLimit
@@ -184,17 +190,24 @@ def deny_invalid_custom_resource(request: Request, evaluation: Evaluation) -> Ad
 def deny_after_error(
     dependencies: WebhookDependencies, request: Request, response: AdmissionAnswer
 ) -> AdmissionAnswer:
-    """Deny after an error. The record names the requester, if the cache can identify them."""
+    """Deny after an error. The record names the requester, if the cache can identify them.
+
+    A failure of ours does not stop a revocation.
+    """
+    verdict: Verdict = DenyVerdict(response.reason)
+    decision = "refuse"
+    if request.is_revocation and response.reason is Reason.UNABLE:
+        response = AdmissionAnswer(allowed=True, reason=Reason.UNCHECKED)
+        verdict = AllowVerdict(Reason.UNCHECKED)
+        decision = "allow"
     try:
         snapshot = dependencies.state.snapshot()
-        return add_audit_annotations_and_log_fields(
-            request, snapshot, DenyVerdict(response.reason), answer=response
-        )
+        return add_audit_annotations_and_log_fields(request, snapshot, verdict, answer=response)
     except CannotDecideError:
         pass  # the cache is not synced, which is usually the reason for this denial
-    except Exception:  # noqa: BLE001  # the request stays denied, even with an unknown requester
+    except Exception:  # noqa: BLE001  # the answer stands, even with an unknown requester
         _log.exception("finding the requester of review %s failed", request.uid)
-    return replace(response, audit={"decision": "refuse", "reason": response.reason.value})
+    return replace(response, audit={"decision": decision, "reason": response.reason.value})
 
 
 def gather_denial_message_inputs(

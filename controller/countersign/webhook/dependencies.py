@@ -57,6 +57,13 @@ class DeletionRecorder(Protocol):
         """
 
 
+class RejectionNotes(Protocol):
+    async def note_rejection(self, name: str, digest: str, *, timeout: float) -> None:
+        """Note on a change request that the rejection with this digest was verified. Raises
+        CannotDecideError.
+        """
+
+
 @dataclass(frozen=True, slots=True)
 class WebhookDependencies:
     """The external interfaces that an admission review needs."""
@@ -67,6 +74,7 @@ class WebhookDependencies:
     log: DecisionLog
     metrics: DecisionMetrics
     parsers: ResourceParsers
+    rejections: RejectionNotes
     history: DeletionRecorder | None = None
 
     def record_decision(

@@ -7,6 +7,7 @@ functions. Features add /history and /authorize.
 
 import logging
 import time
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Final, Protocol
 
@@ -24,6 +25,7 @@ from countersign.http.review_route import (
     create_admission_review_router,
 )
 from countersign.policies.label_webhook import PATH as LABEL
+from countersign.policies.objects import REVOCATION_PATH
 from countersign.webhook.labelling import Labeller
 
 PATH: Final = "/validate"
@@ -55,12 +57,16 @@ def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> A
     @router.post(PATH)
     async def validate(request: HttpRequest) -> Response:
         """Decide on a change that may require approval."""
-        return await _answer_admission_review(service, metrics, await request.body(), rules=False)
+        review = decode_admission_review(await request.body())
+        if request.scope["path"] == REVOCATION_PATH:
+            review = replace(review, is_revocation=True)
+        return await _answer_admission_review(service, metrics, review, rules=False)
 
     @router.post(AGENT_RULES_PATH)
     async def apply_agent_rules(request: HttpRequest) -> Response:
         """Decide on a request that matches an agent rule."""
-        return await _answer_admission_review(service, metrics, await request.body(), rules=True)
+        review = decode_admission_review(await request.body())
+        return await _answer_admission_review(service, metrics, review, rules=True)
 
     return router
 
@@ -97,9 +103,8 @@ def build_heartbeat_router() -> APIRouter:
 
 
 async def _answer_admission_review(
-    service: ReviewService, metrics: EndpointMetrics, body: bytes, *, rules: bool
+    service: ReviewService, metrics: EndpointMetrics, request: Request, *, rules: bool
 ) -> HttpReply:
-    request = decode_admission_review(body)
     try:
         deadline = time.monotonic() + DECISION_SECONDS
         answer = await service.answer_admission_request(request, deadline=deadline, rules=rules)

@@ -185,6 +185,15 @@ def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_is_also_
     assert f"approve {request}\n" in notifying.run(40, every=10)["a://zoe"]
 
 
+def test_forged_rejection_is_not_reported_as_a_use_of_the_reviewers_key(story, notifying):
+    request = get_change_request_name(story.delete())
+    notifying.run()
+    spec = {"changeRequest": request, "reviewer": "bob", "decision": "Reject", "signature": "x"}
+    story.world.create("approvals", "forged", spec=spec)
+    assert "You rejected" not in str(notifying.run())
+    assert "lastSigned" not in story.world.get("reviewers", "bob").get("status", {})
+
+
 def test_reviewer_is_notified_of_each_approval_in_their_name(story, notifying):
     request = get_change_request_name(story.delete())
     notifying.run()

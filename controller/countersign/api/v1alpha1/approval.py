@@ -6,6 +6,7 @@ from pydantic import Field
 
 from countersign.api.names import GROUP, MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.status import read_condition
 from countersign.api.types import Approval
 from countersign.api.v1alpha1.base import (
     AGE,
@@ -19,7 +20,7 @@ from countersign.api.v1alpha1.base import (
     Status,
     parse_meta_and_spec,
 )
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, get_mapping
 
 # a checksum line: the SHA-256 digest, two spaces, and the change request's name
 _LONGEST_LINE: Final = 64 + 2 + 253
@@ -103,4 +104,5 @@ def parse_approval(obj: JsonObject) -> Approval:
         spec.comment,
         spec.signature,
         spec.statements,
+        counted=read_condition(get_mapping(obj, "status"), "Counted").status == "True",
     )

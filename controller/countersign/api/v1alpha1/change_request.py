@@ -11,6 +11,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, StrictInt
 
 from countersign.api.names import (
+    ANNOTATION_REJECTION,
     ANNOTATION_REPLICAS,
     ANNOTATION_SPONSORS,
     ANNOTATION_WITHDRAWN,
@@ -482,6 +483,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         if (since := get_string(settled, "lastTransitionTime"))
         else None,
         withdrawn_by=notes.get(ANNOTATION_WITHDRAWN, ""),
+        verified_rejection=notes.get(ANNOTATION_REJECTION, ""),
     )
 
 

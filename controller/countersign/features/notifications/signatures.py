@@ -11,7 +11,9 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Final
 
+from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.v1alpha1.approval import parse_approval
+from countersign.decision.quorum import count_approvals
 from countersign.decision.snapshot import Snapshot
 from countersign.features.notifications.messages import build_key_was_used_notification
 from countersign.features.notifications.outbox import Outbox
@@ -76,6 +78,11 @@ class ApprovalNotificationReconciler:
                 or now - (approval.meta.created or now) > _MAX_APPROVAL_AGE
             ):
                 continue
+            if approval.verdict is ReviewerVerdict.REJECT:
+                # The webhook may not have seen it, so anybody may have written the reviewer's name.
+                tally = count_approvals(cluster_state.requests[request], cluster_state, now=now)
+                if approval is not tally.rejection:
+                    continue
             reviewer = cluster_state.reviewers.get(approval.reviewer)
             if addresses := self._get_recipients().find_user_addresses(
                 [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()

@@ -1,6 +1,6 @@
 """Computes the status of a change request: its state or outcome, who has approved it, and who can."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -273,30 +273,25 @@ def _format_approval_count(counted_approvals: ApprovalTally) -> str:
 def build_approval_status_updates(
     request: ChangeRequest, request_state: RequestState, cluster_state: Snapshot
 ) -> Iterable[StatusReport]:
-    counted = {vote.approval: vote for vote in request_state.tally.approvals_and_self_confirmation}
     for approval in cluster_state.approvals.get(request.meta.name, ()):
         yield StatusReport(
             "approvals",
             approval.meta,
-            (
-                _build_approval_counted_condition(
-                    approval, counted.keys(), request_state.tally.invalid
-                ),
-            ),
+            (_build_approval_counted_condition(approval, request_state.tally),),
         )
 
 
-def _build_approval_counted_condition(
-    approval: Approval, counted: Iterable[str], reasons_not_counted: Mapping[str, str]
-) -> Condition:
-    if approval.verdict is ReviewerVerdict.REJECT:
+def _build_approval_counted_condition(approval: Approval, tally: ApprovalTally) -> Condition:
+    """A rejection that is marked as counted is never verified again (decision/quorum.py)."""
+    was_counted = approval.verdict is ReviewerVerdict.REJECT and approval.counted
+    if was_counted or approval is tally.rejection:
         return Condition(
             "Counted",
             holds=True,
             reason="Rejection",
             message="This rejection ends the change request.",
         )
-    if approval.meta.name in counted:
+    if any(vote.approval == approval.meta.name for vote in tally.approvals_and_self_confirmation):
         return Condition(
             "Counted",
             holds=True,
@@ -307,7 +302,7 @@ def _build_approval_counted_condition(
         "Counted",
         holds=False,
         reason="NotCounted",
-        message=reasons_not_counted.get(
+        message=tally.invalid.get(
             approval.meta.name,
             "This Approval does not count. Read status.message of its ChangeRequest to see what is missing.",
         ),
