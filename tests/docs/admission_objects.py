@@ -43,6 +43,7 @@ _WEBHOOKS = {
         "(people|everyone|own)-trial.*": "A person or a machine makes a change that only an environment in Audit mode protects.",
         "own": "Somebody creates, changes or deletes Countersign's configuration: an AgentIdentity, Reviewer or ProtectedEnvironment.",
         "approvals": "Somebody creates an Approval.",
+        "revocations": "A person rejects a change request, or somebody only removes keys from a Reviewer. The two webhooks above leave these [revocations](rules.md#revocations) out.",
         "heartbeat": "The operator tests, in a dry run, that the API server reaches the webhook.",
     },
     HISTORY: {
@@ -108,7 +109,7 @@ _POLICIES = {
             "Enforces the agent rules in place of the webhook.",
         ),
         "stand-in-…": (
-            "While the operator cannot restore the webhook configuration",
+            "[While the operator cannot write the webhook configuration](operations.md#fallback-policies)",
             "Denies every request that the webhook would have decided. There is one such fallback policy for each webhook that fails closed.",
         ),
     },

@@ -605,6 +605,7 @@ class TestWhatReachesTheWebhook:
             "agents-credentials",
             "own",
             "approvals",
+            "revocations",
             "heartbeat",
         ]
 

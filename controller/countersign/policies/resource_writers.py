@@ -10,6 +10,7 @@ from typing import Final
 from countersign.api.names import (
     ANNOTATION_MEANWHILE,
     ANNOTATION_REASON,
+    ANNOTATION_REJECTION,
     ANNOTATION_SPONSORS,
     ANNOTATION_WITHDRAWN,
     DEFAULT_ENVIRONMENT,
@@ -209,4 +210,6 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
     explains = join_with_and(
         asked, f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}'
     )
-    return f'{is_webhook_user_cel} ? {quote_string(ANNOTATION_MEANWHILE)} : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'
+    rejection = quote_string(ANNOTATION_REJECTION)
+    by_webhook = f"variables.newNotes[?{rejection}] != variables.oldNotes[?{rejection}] ? {rejection} : {quote_string(ANNOTATION_MEANWHILE)}"
+    return f'{is_webhook_user_cel} ? ({by_webhook}) : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'

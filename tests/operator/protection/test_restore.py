@@ -181,7 +181,10 @@ class TestMutatedWrites:
             for hook in world.api.objects[CONFIGURATION]["webhooks"]
             if hook["failurePolicy"] != "Fail"
         ]
-        assert open_ones == ["agents-scaling-system.kube-countersign.dev"]
+        assert open_ones == [
+            "agents-scaling-system.kube-countersign.dev",
+            "revocations.kube-countersign.dev",
+        ]
 
     async def test_repair_altered_by_a_mutating_policy_is_still_reported(self, world):
         world.api.policy = force_fail_open

@@ -1,9 +1,9 @@
 """The webhook configuration: which requests the API server sends to the webhook (invariants 8 and
 9).
 
-Every entry fails closed, except those for environments in Audit mode. An entry's rules select the
-kinds. Its matchConditions, compiled from AgentIdentities and ProtectedEnvironments, select the
-requesters. Nobody else's requests leave the API server.
+Every entry fails closed, except those for revocations and for environments in Audit mode. An entry's
+rules select the kinds. Its matchConditions, compiled from AgentIdentities and ProtectedEnvironments,
+select the requesters. Nobody else's requests leave the API server.
 """
 
 from collections.abc import Sequence
@@ -33,7 +33,7 @@ def build_webhook_configuration(
         *build_webhooks_for_agents(cluster_config, agent_shards, environments),
         *agent_rule_webhooks,
         *build_webhooks_for_non_agents(cluster_config, agent_shards, environments),
-        *build_custom_resource_webhooks(cluster_config, environments),
+        *build_custom_resource_webhooks(cluster_config, agent_shards, environments),
     ]
     return build_validating_webhook_configuration(
         cluster_config,

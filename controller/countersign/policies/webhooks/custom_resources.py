@@ -10,6 +10,7 @@ from countersign.policies.matching import build_is_human_cel
 from countersign.policies.objects import (
     OWN_KINDS,
     RELEVANT_CHANGE_CONDITION_NAME,
+    REVOCATION_PATH,
     ClusterConfig,
     ResourceRule,
     build_client_config,
@@ -17,17 +18,26 @@ from countersign.policies.objects import (
     build_operation_in_cel,
     build_resource_in_cel,
 )
+from countersign.policies.revocations import (
+    build_is_small_rejection_cel,
+    build_only_removes_keys_cel,
+)
+from countersign.policies.shards import AgentShard
 from countersign.policies.suspension_access import ENDS_SUSPENSION
 from countersign.policies.webhooks.entry import build_webhook_entry, exclude_builtin_controllers
 from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
 
 
 def build_custom_resource_webhooks(
-    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+    cluster_config: ClusterConfig,
+    agent_shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
 ) -> list[Json]:
+    is_rejection = build_is_small_rejection_cel(cluster_config, agent_shards)
     return [
         *_build_config_resource_webhooks(cluster_config, environments),
-        _build_approval_webhook(cluster_config),
+        _build_approval_webhook(cluster_config, is_rejection),
+        _build_revocation_webhook(cluster_config, is_rejection),
         _build_heartbeat_webhook(cluster_config),
     ]
 
@@ -48,6 +58,7 @@ def _build_config_resource_webhooks(
         join_with_and(
             build_operation_in_cel("UPDATE"),
             join_with_or(_build_spec_changed_cel(), ENDS_SUSPENSION),
+            negate(build_only_removes_keys_cel()),
         ),
         join_with_and(build_operation_in_cel("DELETE"), enforced),
     )
@@ -109,10 +120,30 @@ def _build_protected_deletion_cel(environments: Sequence[ProtectedEnvironment], 
     )
 
 
-def _build_approval_webhook(cluster_config: ClusterConfig) -> Json:
+def _build_approval_webhook(cluster_config: ClusterConfig, is_rejection_cel: str) -> Json:
     """Matches every requester, since the webhook validates each new Approval."""
     rule = ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster")
-    return build_webhook_entry(cluster_config, "approvals", [rule], [])
+    condition = build_named_match_condition("not-a-revocation", negate(is_rejection_cel))
+    return build_webhook_entry(cluster_config, "approvals", [rule], [condition])
+
+
+def _build_revocation_webhook(cluster_config: ClusterConfig, is_rejection_cel: str) -> Json:
+    """Matches what the entries `own` and `approvals` leave out (policies/revocations.py)."""
+    rules = [
+        ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster"),
+        ResourceRule(GROUP, ["reviewers"], ["UPDATE"], "Cluster"),
+    ]
+    is_revocation = join_with_or(is_rejection_cel, build_only_removes_keys_cel())
+    conditions = [
+        exclude_builtin_controllers(),
+        build_named_match_condition("a-revocation", is_revocation),
+    ]
+    return {
+        **build_webhook_entry(cluster_config, "revocations", rules, conditions),
+        "clientConfig": build_client_config(cluster_config, REVOCATION_PATH),
+        # It keeps the long timeout, so that a slow webhook can still explain a bad signature.
+        "failurePolicy": "Ignore",
+    }
 
 
 def _build_heartbeat_webhook(cluster_config: ClusterConfig) -> Json:
