@@ -35,7 +35,7 @@ from countersign.operator.context import OperatorContext
 from countersign.operator.crds import CrdReconciler
 from countersign.operator.extension import OperatorExtension
 from countersign.operator.leader_election import LeaderElector
-from countersign.operator.manager import ReconcileLoop
+from countersign.operator.manager import ReconcileLoop, Reconciler
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.compile import AdmissionCompiler
@@ -143,7 +143,7 @@ def build_operator(
     # Run the tampering reconciler before the one that repairs admission policies, so that a
     # repaired policy or webhook configuration counts towards the current lockdown of agents.
     enforcing = (outage, tampering, protection)
-    reporting = (
+    reporting: tuple[Reconciler, ...] = (
         bulletin,
         LabellingStatusReconciler(operator_context.statuses, lambda: writer.labelling_error),
         *(reconciler for each in extensions for reconciler in each.before_requests),

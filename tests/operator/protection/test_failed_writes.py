@@ -100,6 +100,15 @@ async def test_missing_or_tampered_configuration_falls_back_at_once(world, harm,
     assert await falls_back(world, "kiro")
 
 
+async def test_tampering_ends_the_retries(world):
+    fail_writes(world, CONFIGURATION)
+    assert not await falls_back(world)
+    world.tamper(CONFIGURATION, narrow_selector)
+    await world.send_current_state(CONFIGURATION)
+    assert world.woken
+    assert await falls_back(world)
+
+
 async def test_failed_read_of_an_untouched_configuration_does_not_fall_back(world):
     await world.send_initial_list()
     world.api.failing["GET", CONFIGURATION] = TIMEOUT

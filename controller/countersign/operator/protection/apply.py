@@ -327,8 +327,8 @@ class AdmissionObjectWriter:
             self._existing.discard(path)
         if path == _CONFIGURATION_PATH:
             self._watched_configuration = None if event == "DELETED" else document
-            if path not in self._last_writes:
-                self._wake()  # Only a pass can restore it, or fall back.
+            if self._fallback.is_retrying():
+                self._wake()  # If this is tampering, the next pass falls back.
         is_being_written = path in self._locks and self._locks[path].locked()
         known = self._last_writes.get(path)
         if is_being_written or (

@@ -42,6 +42,9 @@ class FallbackSwitch:
         self._stored = configuration
         self._retry_until = None
 
+    def is_retrying(self) -> bool:
+        return self._retry_until is not None and self._clock.monotonic() < self._retry_until
+
     def should_fall_back(
         self, configuration: AdmissionObject, error: ApiError, live: JsonObject | None
     ) -> bool:
@@ -55,7 +58,7 @@ class FallbackSwitch:
             self._retry_until = now
         if not error.is_transient and not self._may_await_own_policy(configuration, error):
             self._retry_until = now
-        return now >= self._retry_until
+        return not self.is_retrying()
 
     def _is_untampered(self, path: str, live: JsonObject) -> bool:
         if self._stored is None:
