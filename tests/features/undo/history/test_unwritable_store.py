@@ -85,6 +85,21 @@ def test_change_request_says_restorable_only_while_a_test_write_to_the_history_s
     assert kept.world.list_objects("configmaps", namespace=STORE) == []
 
 
+@pytest.mark.parametrize(
+    ("error", "at_once"),
+    [(ApiError(429, "busy"), False), (ApiError(500, "mvcc: database space exceeded"), True)],
+)
+def test_busy_api_server_counts_as_an_unwritable_history_after_a_minute(
+    kept, operator, error, at_once
+):
+    operator.api.failing[build_write_call("configmaps")] = error
+    operator.reconcile_once(operator.health)
+    assert bool(operator.health.failed_at) is at_once
+    kept.story.wait(MINUTE)
+    operator.reconcile_once(operator.health)
+    assert operator.health.failed_at
+
+
 def test_permission_that_a_rollback_takes_from_the_operator_leaves_no_warning(kept, operator):
     operator.api.failing[build_write_call("secrets")] = ApiError(
         403, 'secrets is forbidden: User "countersign-operator" cannot create resource "secrets"'

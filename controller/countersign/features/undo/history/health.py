@@ -9,13 +9,14 @@ from typing import Final
 from countersign.api.history import get_history_namespace
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.storage import probe_history_store
+from countersign.features.undo.history.storage import is_permanent_write_error, probe_history_store
 from countersign.kube.api import Api, Clock
 from countersign.operator.reports import Condition, StatusReport
 from countersign.operator.status import StatusWriter
 
 _PROBE_INTERVAL: Final = timedelta(seconds=3)
 _PROBE_TIMEOUT: Final = 3.0
+_BUSY_TOLERATED: Final = timedelta(minutes=1)
 
 
 class HistoryHealthReconciler:
@@ -41,6 +42,7 @@ class HistoryHealthReconciler:
         self._enabled = enabled
         self._probed_at: datetime | None = None
         self._fault = ""
+        self._failing_since: datetime | None = None
         self.failed_at: datetime | None = None
         """When a probe by this process last failed."""
 
@@ -52,16 +54,25 @@ class HistoryHealthReconciler:
         if self._enabled and not (
             self._probed_at and self._probed_at <= now < self._probed_at + _PROBE_INTERVAL
         ):
-            # Probe twice, since a single failure may only be a connection that has just closed.
-            self._fault = await self._probe_history_store() and await self._probe_history_store()
+            self._fault = await self._probe_history_store()
             self._probed_at = self._clock.now()
             self.failed_at = self._probed_at if self._fault else self.failed_at
         return self._fault
 
     async def _probe_history_store(self) -> str:
-        return await probe_history_store(
-            self._api, self._store, self._clock.now(), timeout=_PROBE_TIMEOUT
-        )
+        now = self._clock.now()
+        error = await probe_history_store(self._api, self._store, now, timeout=_PROBE_TIMEOUT)
+        # A rollback takes this permission from the operator while it still runs. That says nothing
+        # about the webhook's writes, and an older operator would never clear the warning.
+        if error is None or 'cannot create resource "secrets"' in str(error):
+            self._failing_since = None
+            return ""
+        self._failing_since = self._failing_since or now
+        # A busy API server only delays an approved deletion until its objects are recorded.
+        is_busy = error.is_transient and not is_permanent_write_error(error)
+        if is_busy and now < self._failing_since + _BUSY_TOLERATED:
+            return ""
+        return str(error)
 
     async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Report whether the history is writable, and return when to probe next. Raises ApiError."""

@@ -234,7 +234,7 @@ class HistoryRecorder:
                 )
             )
         ):
-            raise StoreUnwritableError(fault)
+            raise StoreUnwritableError(str(fault))
         if request.operation is Operation.DELETE:
             await self._record_change(
                 request, is_approved=True, reviewers_expect_restore=is_promised

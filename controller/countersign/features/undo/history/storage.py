@@ -95,9 +95,9 @@ def is_permanent_write_error(error: ApiError) -> bool:
 
 async def probe_history_store(
     api: Api, history_namespace: str, now: datetime, *, timeout: float = _TIMEOUT_SECONDS
-) -> str:
-    """Dry-run the write of an entry to the namespace `history_namespace`. Return why it failed, or "" if it
-    succeeded.
+) -> ApiError | None:
+    """Dry-run the write of an entry to the namespace `history_namespace`. Return why it failed, if it
+    did.
 
     A dry run goes through RBAC, quotas, admission policies and webhooks like a real write.
     """
@@ -118,11 +118,8 @@ async def probe_history_store(
             timeout=timeout,
         )
     except ApiError as error:
-        # A rollback takes this permission from the operator while it still runs. That says nothing
-        # about the webhook's writes, and an older operator would never clear the warning.
-        if 'cannot create resource "secrets"' in str(error):
-            return ""
         # Remove the test object's random name from the error, so that the same failure always gives
         # the same message.
-        return " ".join(str(error).replace(entry.name, "trial").split())[:500]
-    return ""
+        message = " ".join(str(error).replace(entry.name, "trial").split())
+        return ApiError(error.status, message[:500])
+    return None
