@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.status_types import Cause
 from countersign.api.types import Losses, Meta, Requester, Target
 from countersign.cli.commands.approve import sign_change_requests
 from countersign.cli.request_names import NoKeyError
@@ -158,6 +159,14 @@ def test_approve_below_quorum_prints_a_command_for_other_reviewers():
     assert approve(desk, "payments") == 0
     assert "1 of 2 so far" in desk.shown
     assert f"Ask carol to run:\n  countersign approve {PAYMENTS}\n" in desk.shown
+
+
+def test_approve_asks_for_no_other_reviewer_while_only_the_retention_is_missing():
+    desk = FakeReviewKubectl(build_change_request())
+    desk.set_status(PAYMENTS, cause=Cause.RETENTION_FAILED.value, approvals=[{"reviewer": "bob"}])
+    assert approve(desk, "payments") == 0
+    assert "could not retain the data yet" in desk.shown
+    assert "Ask carol" not in desk.shown
 
 
 def test_approving_twice_creates_only_one_approval():

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from countersign.api.names import GROUP, MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
+from countersign.api.status_types import Cause
 from countersign.api.views import read_reviewer
 from countersign.cli.commands.show import (
     add_number_to_table_row,
@@ -360,8 +361,10 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                 or "another reviewer (none is registered yet)"
             )
             print_text(self.terminal, recorded, f" {format_status_message(waiting[0])}")
-            print_text(self.terminal, f"Ask {others} to run:")
-            self.terminal.print_line(f"  {format_review_command(waiting)}")
+            # A request that has its quorum stays pending until its data is retained.
+            if lacking := [each for each in waiting if each.cause is not Cause.RETENTION_FAILED]:
+                print_text(self.terminal, f"Ask {others} to run:")
+                self.terminal.print_line(f"  {format_review_command(lacking)}")
         if len(counted_requests) < len(request_names):
             rest = (
                 "it"
