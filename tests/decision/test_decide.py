@@ -398,7 +398,7 @@ NO = build_approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.RE
         ),
         pytest.param((NO,), REQUEST.expires_at + HOUR, Reason.PENDING, 2, id="long after"),
         pytest.param(
-            (replace(NO, meta=Meta("no")),),
+            (replace(NO, meta=Meta("no"), counted=True),),
             REQUEST.expires_at + HOUR,
             Reason.REJECTED,
             0,
