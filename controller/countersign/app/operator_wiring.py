@@ -31,17 +31,19 @@ from countersign.operator.break_glass import BreakGlassReconciler, build_break_g
 from countersign.operator.certificate import CertificateRotator
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.labels import LabelHistory
+from countersign.operator.change_request.orphans import OrphanedApprovalReconciler
 from countersign.operator.change_request.reconciler import ChangeRequestReconciler, CleanupSettings
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.context import OperatorContext
 from countersign.operator.crds import CrdReconciler
 from countersign.operator.extension import OperatorExtension
 from countersign.operator.leader_election import LeaderElector
-from countersign.operator.manager import ReconcileLoop
+from countersign.operator.manager import ReconcileLoop, Reconciler
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.compile import AdmissionCompiler
 from countersign.operator.protection.drift import ProtectionDriftReconciler
+from countersign.operator.protection.label_policy import LabellingStatusReconciler
 from countersign.operator.protection.lockdown import LockdownReconciler, build_lockdown_condition
 from countersign.operator.protection.observed_owners import OwnerTracker
 from countersign.operator.protection.reconciler import (
@@ -150,10 +152,12 @@ def build_operator(
     # Run the tampering reconciler before the one that repairs admission policies, so that a
     # repaired policy or webhook configuration counts towards the current lockdown of agents.
     enforcing = (outage, tampering, protection)
-    reporting = (
+    reporting: tuple[Reconciler, ...] = (
         bulletin,
+        LabellingStatusReconciler(operator_context.statuses, lambda: writer.labelling_error),
         *(reconciler for each in extensions for reconciler in each.before_requests),
         _build_change_request_reconcilers(operator_context, retainer, label_history),
+        OrphanedApprovalReconciler(operator_context.api),
         *(reconciler for each in extensions for reconciler in each.after_requests),
         ProtectionDriftReconciler(
             operator_context.api, operator_context.event_recorder, operator_context.metrics

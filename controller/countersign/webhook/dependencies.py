@@ -61,6 +61,13 @@ class DeletionRecorder(Protocol):
         """
 
 
+class RejectionNotes(Protocol):
+    async def note_rejection(self, name: str, digest: str, *, timeout: float) -> None:
+        """Note on a change request that the rejection with this digest was verified. Raises
+        CannotDecideError.
+        """
+
+
 @dataclass(frozen=True, slots=True)
 class WebhookDependencies:
     """The external interfaces that an admission review needs."""
@@ -71,6 +78,7 @@ class WebhookDependencies:
     log: DecisionLog
     metrics: DecisionMetrics
     parsers: ResourceParsers
+    rejections: RejectionNotes
     history: DeletionRecorder | None = None
 
     def record_decision(
