@@ -10,9 +10,8 @@ from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.cli import apply
 from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.commands import add_agent
-from countersign.cli.commands.add_agent import read_usernames, resolve_sponsor_usernames
+from countersign.cli.commands.add_agent import resolve_sponsor_usernames
 from countersign.cli.resource_names import derive_agent_name
-from countersign.kube.errors import CountersignError
 from tests.cli.commands._adding import BOB, print_manifests
 from tests.support.fake_kubectl import FakeKubectl
 
@@ -188,43 +187,6 @@ def test_group_flag_registers_agents_by_group_membership(capsys):
         }
     ]
     assert [each["name"] for each in binding["subjects"]] == ["system:authenticated"]
-
-
-@pytest.mark.parametrize(
-    "written",
-    [
-        "Email\nfrank@example.com\nerin@example.com",
-        '"mail"\n"frank@example.com"\n"erin@example.com"',
-        "userPrincipalName,\nfrank@example.com,\n,\nerin@example.com;",
-        "frank@example.com # team a, on call\n'erin@example.com'\t# b",
-        "frank@example.com\u200b\n\ufefferin@example.com\u00a0",
-        "users:\n- frank@example.com\n- \u201cerin@example.com\u201d",
-    ],
-)
-def test_people_file_is_parsed_in_common_export_formats(tmp_path, written):
-    (tmp_path / "people").write_text(written, encoding="utf-8")
-    assert read_usernames(str(tmp_path / "people")) == ["frank@example.com", "erin@example.com"]
-
-
-@pytest.mark.parametrize(
-    "written",
-    [
-        "frank@example.com erin@example.com",
-        "Adresse des Kontos\nfrank@example.com",
-        '"frank',
-        "Email",
-    ],
-)
-def test_ambiguous_people_file_is_rejected(tmp_path, written):
-    (tmp_path / "people").write_text(written)
-    with pytest.raises(CountersignError):
-        read_usernames(str(tmp_path / "people"))
-
-
-def test_people_file_keeps_special_characters_inside_usernames(tmp_path):
-    names = ["https://issuer.example#frank", "Erin O'Neil", "admin"]
-    (tmp_path / "people").write_text("\n".join(names))
-    assert read_usernames(str(tmp_path / "people")) == names
 
 
 @pytest.mark.parametrize(

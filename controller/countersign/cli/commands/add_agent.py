@@ -5,10 +5,8 @@ agents.
 """
 
 import argparse
-import re
 import sys
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
@@ -30,10 +28,10 @@ from countersign.cli.apply import (
 )
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects
+from countersign.cli.people_file import read_usernames
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
-from countersign.cli.saved_keys import extract_key_lines
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
@@ -45,19 +43,6 @@ _EXAMPLES: Final = """\
   {program} add agent claude --each people.txt           create one agent per person in a file: claude-frank, claude-erin
   {program} add agent assisted --group via-agent         treat users in this group as agents; they keep their permissions
   {program} add agent bot --account ci/bot --sponsor bob register an existing ServiceAccount; it keeps its permissions"""
-
-_FILE_FORMAT_HINT: Final = "one username per line, as `kubectl auth whoami` shows it to that person"
-_INVALID_USERNAME_CHARS: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@\\S+ ')
-"""Characters that no username has.
-
-They indicate that the file is a spreadsheet, an address book, or in another encoding.
-"""
-_COLUMN_HEADER: Final = re.compile(
-    r"((primary|work|user)[-_ ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
-    r"([-_ ]?address(es)?|s)?:?",
-    re.IGNORECASE,
-)
-"""The headers that spreadsheets and user directories give to a column of usernames."""
 
 
 def agent_command(arguments: Sequence[str]) -> int:
@@ -121,11 +106,9 @@ def agent_command(arguments: Sequence[str]) -> int:
             options, build_group_agent_manifests(options.name, options.group)
         )
     if options.each:
+        people = read_usernames(options.each, Terminal(sys.stderr))
         return _apply_or_print_with_namespace(
-            options,
-            build_one_agent_per_user_manifests(
-                options.name, read_usernames(options.each), options.namespace
-            ),
+            options, build_one_agent_per_user_manifests(options.name, people, options.namespace)
         )
     sponsors = options.sponsor or [fetch_username(build_kubectl(options))]
     if not is_dry_run(options):
@@ -251,46 +234,3 @@ def build_one_agent_per_user_manifests(
             users_who_may_run=[person],
         )
     return documents
-
-
-def read_usernames(file: str) -> list[str]:
-    """The usernames in a file, one per line. Raises CountersignError."""
-    try:
-        # Decode the file of people like a public key file, because users save both with the same
-        # editors.
-        lines = extract_key_lines(Path(file).expanduser().read_bytes())
-    except (OSError, RuntimeError) as error:
-        raise CountersignError(
-            f"{file} cannot be read: {getattr(error, 'strerror', None) or error}. Check the path and its permissions."
-        ) from None
-    lines = [_extract_first_cell(line) for line in lines]
-    if lines and _COLUMN_HEADER.fullmatch(lines[0]):
-        Terminal(sys.stderr).print_line(
-            f"{file}: the first line, {lines.pop(0)!a}, was skipped as a header."
-        )
-    for line in lines:
-        if (
-            _INVALID_USERNAME_CHARS.search(line)
-            or not line.replace("\u200c", "").replace("\u200d", "").isprintable()
-        ):
-            raise CountersignError(
-                f"{file}: {line!a} is not a username. Write {_FILE_FORMAT_HINT}, and save the file as UTF-8."
-            )
-    if not any(lines):
-        raise CountersignError(f"{file} contains no usernames. Write {_FILE_FORMAT_HINT}.")
-    first, *others = people = list(filter(None, lines))
-    if "@" not in first and " " in first and others and all("@" in each for each in others):
-        raise CountersignError(
-            f"{file}: the first line, {first!a}, looks like a header. Remove it; if it is a username, move it down."
-        )
-    return people
-
-
-def _extract_first_cell(line: str) -> str:
-    """Strips a list bullet, a trailing comment, empty cells and quotes from the line.
-
-    A `#` inside a word stays, as in the username https://issuer#frank.
-    """
-    cell = re.sub(r"^[-*]\s+|\s+(#|//).*", "", line).rstrip(",; \t")
-    quoted = re.fullmatch("[\"'\u2018\u201c\u201e](.*)[\"'\u2019\u201c\u201d]", cell)
-    return quoted[1].strip() if quoted else cell

@@ -1,0 +1,118 @@
+"""Reads the list of usernames for `add agent --each`, as people save it from a spreadsheet, a user
+directory or a chat.
+
+Each username becomes an agent with write access, so no other line may pass as one:
+
+1. Formatting is dropped wherever it stands.
+2. A column header is skipped, together with the title above it.
+3. Among email addresses, a line that looks like prose is an error. In other lists it gets a
+   warning, because the common name of a client certificate can be any text.
+"""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from countersign.cli.program_name import get_program_name
+from countersign.cli.saved_keys import extract_key_lines
+from countersign.cli.terminal import Terminal, style_yellow
+from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_truncated_list
+
+_FORMAT_HINT: Final = "one username per line, as `kubectl auth whoami` shows it to that person"
+_MAX_LINES_SHOWN: Final = 5
+_MAX_CHARS_SHOWN: Final = 100
+_FORMATTING: Final = re.compile(r"sep=.?|(```|~~~).*|[\W_]*", re.IGNORECASE)
+"""Excel's choice of separator, a Markdown fence, a rule, or an empty row."""
+_INVALID_CHARS: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@[^\\s@]+ ')
+"""Characters that no username has.
+
+They indicate that the file has several columns, is an address book, or is in another encoding.
+"""
+_COLUMN_HEADER: Final = re.compile(
+    r"((primary|work|user)[-_ ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
+    r"([-_ ]?address(es)?|s)?:?",
+    re.IGNORECASE,
+)
+"""The headers that spreadsheets and user directories give to a column of usernames."""
+_ADDRESS: Final = re.compile(r"[^\s@]+@\S+")
+_REALM_PREFIX: Final = re.compile(r"[^\W\d][\w.-]*[:\\|#].")
+"""The beginning of a username such as oidc:Frank, CORP\\Frank or auth0|5f7c."""
+
+
+def read_usernames(file: str, terminal: Terminal) -> list[str]:
+    """The usernames in a file. `terminal` gets the warnings. Raises CountersignError."""
+    cells = [_extract_cell(line) for line in _read_lines(file)]
+    lines = [cell for cell in cells if not _FORMATTING.fullmatch(cell)]  # step 1
+    if heading := _find_heading(lines):  # step 2
+        terminal.print_line(f"{file}: skipped as a header: {_quote(heading)}")
+        lines = [line for line in lines[len(heading) :] if line != heading[-1]]
+    if not lines:
+        raise CountersignError(f"{file} contains no usernames. Write {_FORMAT_HINT}.")
+    if invalid := [line for line in lines if _has_invalid_characters(line)]:
+        raise CountersignError(
+            f"{file}: {_quote(invalid[:1])} is not a username. Write {_FORMAT_HINT}, and save the file as UTF-8."
+        )
+    prose = [line for line in lines if not _looks_like_username(line)]  # step 3
+    if prose and any(map(_ADDRESS.fullmatch, lines)):
+        raise CountersignError(
+            f"{file}: these lines look like a title, a header or a total: {_quote(prose)}. Remove them. "
+            f"If one is a username, register its agent separately: {get_program_name()} add agent NAME --sponsor USERNAME"
+        )
+    if prose:
+        terminal.print_line(
+            style_yellow(f"{file}: check that these lines are usernames: {_quote(prose)}")
+        )
+    return lines
+
+
+def _read_lines(file: str) -> list[str]:
+    try:
+        # Decode the file like a public key file, because users save both with the same editors.
+        return extract_key_lines(Path(file).expanduser().read_bytes())
+    except (OSError, RuntimeError) as error:
+        raise CountersignError(
+            f"{file} cannot be read: {getattr(error, 'strerror', None) or error}. Check the path and its permissions."
+        ) from None
+
+
+def _extract_cell(line: str) -> str:
+    """Strips a list marker, a trailing comment, empty cells, table borders and quotes.
+
+    A `#` inside a word stays, as in the username https://issuer#frank.
+    """
+    cell = re.sub(r"^([-*•]|\d+[.)])\s|\s(#|//).*", "", line).strip(",;| \t")
+    quoted = re.fullmatch("[\"'`\u2018\u201c\u201e](.*)[\"'`\u2019\u201c\u201d]", cell)
+    if quoted:
+        return quoted[1].strip()
+    return cell
+
+
+def _find_heading(lines: Sequence[str]) -> Sequence[str]:
+    """The lines up to the column header. Empty if no header precedes the first username."""
+    has_addresses = any(map(_ADDRESS.fullmatch, lines))
+    end = 0
+    for number, line in enumerate(lines, 1):
+        if _COLUMN_HEADER.fullmatch(line):
+            end = number
+        elif _ADDRESS.fullmatch(line) or (not has_addresses and _looks_like_username(line)):
+            break
+    return lines[:end]
+
+
+def _has_invalid_characters(line: str) -> bool:
+    without_joiners = line.replace("\u200c", "").replace("\u200d", "")
+    return bool(_INVALID_CHARS.search(line)) or not without_joiners.isprintable()
+
+
+def _looks_like_username(line: str) -> bool:
+    """Whether the line is one word: an address, a name with a realm, or a lowercase name."""
+    if " " in line or _COLUMN_HEADER.fullmatch(line):
+        return False
+    return bool(_ADDRESS.fullmatch(line) or _REALM_PREFIX.match(line)) or line.islower()
+
+
+def _quote(lines: Sequence[str]) -> str:
+    quoted = [ascii(line[:_MAX_CHARS_SHOWN]) for line in lines]
+    return format_truncated_list(quoted, _MAX_LINES_SHOWN)
