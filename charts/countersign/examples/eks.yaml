@@ -2,7 +2,8 @@
 webhook:
   # There the control plane reaches nodes, but no pods. docs/clusters.md says what this asks of the namespace and of the firewall.
   hostNetwork: true
-  # A port that is free on your nodes. 8443 is often taken, and 10250 is the kubelet's.
-  port: 10260
+  # A port that is free on your nodes. 8443 is often taken, 10250 is the kubelet's, and cert-manager's guide uses 10260.
+  # In the security groups, allow connections from the control plane to this port.
+  port: 10290
   # Each node runs one replica at the most, and a rollout stops one before it starts the next. Have three nodes.
   replicas: 3

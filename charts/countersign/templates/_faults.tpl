@@ -37,7 +37,7 @@
 {{- end -}}
 {{- end -}}
 {{- if and .Values.webhook.hostNetwork (eq (int .Values.webhook.port) 10250) -}}
-{{- $faults = append $faults "webhook.port: the kubelet uses 10250 on every node. With webhook.hostNetwork, choose another port, such as 10260." -}}
+{{- $faults = append $faults "webhook.port: the kubelet uses 10250 on every node. With webhook.hostNetwork, choose another port, such as 10290." -}}
 {{- end -}}
 {{- with .Values.webhook.autoscaling -}}
 {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) -}}
