@@ -132,7 +132,7 @@ async def test_selftest_retries_and_passes_once_the_webhook_denies_the_deletion(
         ),
         (
             POLICY,
-            "NOT TESTED: the dry run failed. Fix this error, then test again: the API server answered 403",
+            "NOT TESTED: the admission policy x, which is not Countersign's, stopped the dry run",
         ),
         (
             DeletionAttempt(0, "nothing (TimeoutError())"),

@@ -5,6 +5,7 @@ and reads the API server's response.
 anybody, so it creates its own agent.
 """
 
+import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -25,7 +26,13 @@ called.
 """
 _SUPERUSER_GROUP: Final = "system:masters"
 """RBAC lets this group do anything, so that the request gets as far as admission."""
-_SERVER_ERROR_PREFIX: Final = "Error from server"
+_ONLY_WARNINGS: Final = re.compile(r"error: \d+ warnings? received\s*\Z")
+"""How kubectl ends with --warnings-as-errors if the request itself has succeeded."""
+_ADMISSION_CONTROLLER: Final = re.compile(
+    r"(?:admission|failed calling) webhook \"(?P<webhook>[^\"]+)\""
+    r"|ValidatingAdmissionPolicy '(?P<policy>[^']+)'"
+)
+"""How the API server names the webhook or policy that has stopped a request."""
 NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Only the namespaces of other environments are protected. The Helm chart normally creates this object, named `default`, for the whole cluster."
 CREATE_DEFAULT: Final = (
     "run helm upgrade with --set default.registration=Closed, which creates it again"
@@ -42,6 +49,7 @@ class AttemptOutcome(Enum):
     UNDECIDED = auto()  # Denied because of an internal error in Countersign
     UNANSWERED = auto()  # Denied because no webhook responds
     NOT_ALLOWED = auto()  # Denied by RBAC or authentication, before admission ran
+    INTERCEPTED = auto()  # Stopped by a webhook or admission policy that is not ours
     OTHER = auto()
 
 
@@ -54,7 +62,23 @@ class DeletionAttempt:
     warnings: tuple[str, ...] = ()
 
     @property
+    def foreign_controller(self) -> str:
+        """The webhook or policy of somebody else that has stopped the request, or "".
+
+        That hides Countersign's answer: policies run before webhooks, and of several webhooks'
+        errors the API server returns only the fastest.
+        """
+        found = _ADMISSION_CONTROLLER.search(self.message)
+        if found and found["webhook"] and not found["webhook"].endswith(f".{GROUP}"):
+            return f"the webhook {found['webhook']}"
+        if found and found["policy"] and not found["policy"].startswith("countersign"):
+            return f"the admission policy {found['policy']}"
+        return ""
+
+    @property
     def outcome(self) -> AttemptOutcome:
+        if self.foreign_controller:
+            return AttemptOutcome.INTERCEPTED
         if sentences.UNDECIDED in self.message:
             return AttemptOutcome.UNDECIDED
         if (
@@ -109,6 +133,11 @@ class DeletionAttempt:
                 return f"FAILS CLOSED: deletions are denied, but only because of an internal error in Countersign: {self.message}\nTo see why, run: {webhook}"
             case AttemptOutcome.UNANSWERED:
                 return f"FAILS CLOSED: deletions are denied, but only because the webhook does not respond: {self.message}\nTo see why, run: {webhook}"
+            case AttemptOutcome.INTERCEPTED:
+                return (
+                    f"NOT TESTED: {self.foreign_controller}, which is not Countersign's, stopped the dry run: {self.message}\n"
+                    "Let it allow dry runs (request.dryRun), or run `kubectl countersign doctor` once a protected namespace, PVC or Service exists that it does not cover."
+                )
             case AttemptOutcome.NOT_ALLOWED:
                 return f"NOT TESTED: the API server denied agent {agent} before it called Countersign. Fix this error, then test again: {self.status} {self.message}"
             case _:
@@ -117,22 +146,30 @@ class DeletionAttempt:
 
 @dataclass(frozen=True, slots=True)
 class DryRunDeletion:
-    """A dry run that deletes `namespace` as `user`.
+    """A dry run that deletes an object as `user`.
 
-    The user is the agent `agent`, and `environment` protects the namespace.
+    The user is the agent `agent`, and `environment` protects the object.
     """
 
     agent: str
     user: UserInfo
-    namespace: str
     environment: ProtectedEnvironment
+    kind: str
+    name: str
+    namespace: str = ""
+
+    def describe_target(self) -> str:
+        if self.namespace:
+            return f"the {self.kind} {self.namespace}/{self.name}"
+        return f"the {self.kind} {self.name}"
 
     def send_dry_run(self, cluster: KubectlClient) -> DeletionAttempt:
         try:
             cluster.run_text(
                 "delete",
-                "namespace",
-                self.namespace,
+                self.kind,
+                self.name,
+                *([f"--namespace={self.namespace}"] if self.namespace else []),
                 "--dry-run=server",
                 "--wait=false",
                 # The user's own kubectl defaults could make kubectl prompt for confirmation, and so
@@ -169,19 +206,21 @@ def list_impersonable_agents(identities: Sequence[AgentIdentity]) -> list[tuple[
     ]
 
 
-def choose_agent_and_namespace_for_dry_run(
+def plan_namespace_deletions(
     identities: Sequence[AgentIdentity],
     environments: Iterable[ProtectedEnvironment],
     namespaces: Sequence[Namespace],
     namespaces_to_avoid: Collection[str],
-) -> DryRunDeletion | None:
-    """Chooses an agent and a protected namespace, preferring an environment in Enforce mode. None
-    if no agent or no namespace is suitable.
+) -> list[DryRunDeletion]:
+    """The dry runs that could prove protection, best first. Environments in Audit mode are used
+    only if there is nothing else to try.
 
     `namespaces_to_avoid` lists further namespaces where the response would prove nothing. Namespaces with a
     recorded creator are skipped, because an agent may delete its own work.
     """
     users = list_impersonable_agents(identities)
+    if not users:
+        return []
     fit = [
         each
         for each in sorted(
@@ -191,20 +230,24 @@ def choose_agent_and_namespace_for_dry_run(
         and each.meta.name not in {*_UNDELETABLE_NAMESPACES, *namespaces_to_avoid}
         and ANNOTATION_CREATED_BY not in each.annotations
     ]
-    for environment in sorted(
-        environments, key=lambda each: (each.mode is Mode.AUDIT, each.meta.name)
-    ):
+    ordered = sorted(environments, key=lambda each: (each.mode is Mode.AUDIT, each.meta.name))
+    deletions: dict[str, DryRunDeletion] = {}
+    for environment in ordered:
+        if deletions and environment.mode is Mode.AUDIT:
+            break
         for namespace in fit:
-            if users and environment.covers_namespace(namespace.meta.name, namespace.labels):
-                return DryRunDeletion(*users[0], namespace.meta.name, environment)
-    return None
+            name = namespace.meta.name
+            if environment.covers_namespace(name, namespace.labels):
+                deletions.setdefault(
+                    name, DryRunDeletion(*users[0], environment, "namespace", name)
+                )
+    return list(deletions.values())
 
 
 def _parse_failed_attempt(error: KubectlError) -> DeletionAttempt:
-    _, separator, why = error.answer.partition(_SERVER_ERROR_PREFIX)
-    warnings = tuple(line for line in error.answer.splitlines() if line.startswith("Warning: "))
-    if warnings and not separator:
+    lines = error.answer.splitlines()
+    warnings = tuple(line for line in lines if line.startswith("Warning: "))
+    message = "\n".join(line for line in lines if not line.startswith("Warning: "))
+    if _ONLY_WARNINGS.search(message):
         return DeletionAttempt(HTTPStatus.OK, warnings=warnings)
-    return DeletionAttempt(
-        HTTPStatus.FORBIDDEN if error.is_forbidden else 0, separator + why or error.answer
-    )
+    return DeletionAttempt(HTTPStatus.FORBIDDEN if error.is_forbidden else 0, message)

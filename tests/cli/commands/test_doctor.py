@@ -185,6 +185,62 @@ def test_doctor_fails_on_any_dry_run_result_but_a_countersign_denial(says, begin
     assert first.message.startswith(begins)
 
 
+FOREIGN = {
+    "webhook": 'Error from server (Forbidden): admission webhook "validation.gatekeeper.sh" denied the request: no',
+    "webhook that is down": 'Error from server (InternalError): Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": refused',
+    "webhook with side effects": 'Error from server (BadRequest): admission webhook "a.example.com" does not support dry run',
+    "policy": "The namespaces \"a\" is invalid: : ValidatingAdmissionPolicy 'keep' with binding 'keep' denied request: no",
+    "policy, after a warning": "Warning: careful\nThe namespaces \"a\" is invalid: : ValidatingAdmissionPolicy 'keep' with binding 'keep' denied request: no",
+}
+
+
+@pytest.mark.parametrize("foreign", FOREIGN)
+@pytest.mark.parametrize(
+    ("says", "begins"),
+    [
+        (HELD, "Protection is in force: agent kiro may not delete the namespace payments "),
+        ("", "NOT IN FORCE: an agent's deletion was allowed"),
+    ],
+)
+def test_doctor_tries_the_next_namespace_if_another_controller_stops_its_dry_run(
+    foreign, says, begins
+):
+    cluster = build_cluster(build_object("Namespace", "accounting"), says=says)
+    cluster.answers[build_dry_run_arguments("accounting")] = KubectlError("", FOREIGN[foreign])
+    assert collect_findings(cluster, NOW)[0].message.startswith(begins)
+
+
+@pytest.mark.parametrize("kind", ["Service", "PersistentVolumeClaim"])
+@pytest.mark.parametrize(
+    ("answer", "begins"),
+    [
+        (
+            KubectlError("", HELD),
+            "Protection is in force: agent kiro may not delete the {} payments/db ",
+        ),
+        (KubectlError("", UNANSWERED), "FAILS CLOSED: "),
+        ("deleted", "NOT TESTED: the admission policy keep, which is not Countersign's"),
+    ],
+)
+def test_doctor_tries_other_kinds_if_a_policy_covers_every_namespace(kind, answer, begins):
+    cluster = build_cluster(build_object(kind, "db", namespace="payments"), says=FOREIGN["policy"])
+    flags = build_dry_run_arguments()[3:]
+    cluster.answers["delete", kind.lower(), "db", "--namespace=payments", *flags] = answer
+    assert collect_findings(cluster, NOW)[0].message.startswith(begins.format(kind.lower()))
+
+
+def test_doctor_does_not_blame_audit_mode_for_a_policy_in_an_enforced_environment():
+    shop = build_environment("shop", namespaces={"selector": {"matchLabels": {"team": "shop"}}})
+    cluster = build_cluster(
+        build_environment(mode="Audit"),
+        shop,
+        build_object("Namespace", "shop", labels={"team": "shop"}),
+        says=RECORDED,
+    )
+    cluster.answers[build_dry_run_arguments("shop")] = KubectlError("", FOREIGN["webhook"])
+    assert collect_findings(cluster, NOW)[0].message.startswith("NOT TESTED: the webhook ")
+
+
 def test_doctor_fails_without_agents_or_default_environment():
     assert (
         collect_findings(FakeKubectl(build_environment()), NOW)[0].message

@@ -1,6 +1,6 @@
 """`kubectl countersign doctor`: checks whether protection is in force, and lists open problems.
 
-A dry-run deletion proves the protection. Other findings come from the status that the operator
+A dry-run deletion proves the protection (doctor_proof.py). Other findings come from the status that the operator
 writes, and from doctor_setup.py.
 """
 
@@ -41,7 +41,6 @@ from countersign.cli.commands.doctor_setup import (
 )
 from countersign.cli.kubectl import (
     KubectlClient,
-    KubectlError,
     list_if_allowed,
     list_objects,
     run_concurrently,
@@ -133,6 +132,8 @@ def collect_findings(
     """Runs all checks; the result of the dry-run deletion comes first. Raises KubectlError if
     Countersign's custom resources cannot be read.
     """
+    from countersign.cli.commands.doctor_proof import check_deletion_is_denied  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
+
     environments, identities, *others = run_concurrently(
         partial(list_objects, cluster, f"protectedenvironments.{GROUP}"),
         partial(list_objects, cluster, f"agentidentities.{GROUP}"),
@@ -194,13 +195,11 @@ def collect_findings(
         [each for each in environments if get_name(each) not in empty]
     )
     ours = [each for each in deployments or () if get_namespace(each) == own_namespace]
-    proof = _check_deletion_is_denied(
-        cluster, environments, identities, namespaces or (), avoid, own_namespace
-    )
     agents = list(map(read_agent, identities))
     objects = ClusterObjects(
         own_namespace, environments, identities, namespaces or (), service_accounts or ()
     )
+    proof = check_deletion_is_denied(cluster, objects, avoid)
     return [
         proof,
         # If the dry-run deletion showed that protection does not work, do not report that people's
@@ -230,88 +229,6 @@ def collect_findings(
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
     ]
-
-
-def _check_deletion_is_denied(
-    cluster: KubectlClient,
-    environments: Sequence[JsonObject],
-    identities: Sequence[JsonObject],
-    namespaces: Sequence[JsonObject],
-    namespaces_to_avoid: set[str],
-    own_namespace: str,
-) -> Finding:
-    from countersign.api.v1alpha1 import (  # noqa: PLC0415  # Imported lazily for a fast `--help`
-        parse_agent_identity,
-        parse_environment,
-        parse_namespace,
-    )
-    from countersign.cli.dry_run_deletion import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
-        CREATE_DEFAULT,
-        NO_DEFAULT,
-        AttemptOutcome,
-        choose_agent_and_namespace_for_dry_run,
-    )
-
-    helm_test = f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
-    if not identities:
-        return Finding(
-            FindingState.FAILED,
-            "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
-            f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}install.md",
-        )
-    if all(get_name(each) != DEFAULT_ENVIRONMENT for each in environments):
-        return Finding(FindingState.FAILED, NO_DEFAULT, CREATE_DEFAULT)
-    deletion = choose_agent_and_namespace_for_dry_run(
-        list(map(parse_agent_identity, identities)),
-        list(map(parse_environment, environments)),
-        list(map(parse_namespace, namespaces)),
-        namespaces_to_avoid,
-    )
-    if deletion is None:
-        return Finding(
-            FindingState.FAILED,
-            "Protection is not verified: you cannot see any protected namespace to test it on.",
-            helm_test,
-        )
-    attempt = deletion.send_dry_run(cluster)
-    agent, where = deletion.agent, deletion.environment.meta.name
-    match attempt.outcome:
-        case AttemptOutcome.HELD:
-            message = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
-            return Finding(FindingState.OK, message)
-        case AttemptOutcome.RECORDED:
-            message = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
-            return Finding(
-                FindingState.FAILED, message, f"set its mode to Enforce: {MANUAL}trying.md"
-            )
-        case AttemptOutcome.NOT_ALLOWED:
-            return Finding(
-                FindingState.FAILED,
-                f"Protection is not verified: you do not have permission to impersonate agent {agent}.",
-                helm_test,
-            )
-        case _:
-            registered = (
-                attempt.outcome is not AttemptOutcome.LET_THROUGH
-                or _has_webhook_configuration(cluster)
-            )
-            return Finding(
-                FindingState.FAILED,
-                attempt.describe_failure(
-                    agent,
-                    deletion.environment,
-                    has_webhook_configuration=registered,
-                    namespace=own_namespace,
-                ),
-            )
-
-
-def _has_webhook_configuration(cluster: KubectlClient) -> bool:
-    try:
-        cluster.run_json("get", "validatingwebhookconfigurations", "countersign")
-    except KubectlError as error:
-        return not error.is_not_found
-    return True
 
 
 def _check_status_conditions(
