@@ -4,13 +4,9 @@ log or a rewritten hash chain.
 
 import json
 
-import pytest
-
 from countersign.decision_log.record import ChainHead, verify_log
-from countersign.decision_log.witnesses import (
-    find_checkpoints_contradicting_log,
-    parse_external_log_checkpoints,
-)
+from countersign.decision_log.witness_formats import extract_witnesses
+from countersign.decision_log.witnesses import find_checkpoints_contradicting_log
 
 KEY = "kube-countersign.dev/log"
 
@@ -23,7 +19,7 @@ def build_log(count=5, process="p1", word="kiro"):
     for number in range(count):
         line, link = link.append({"user": word, "n": number})
         lines.append(line)
-        witnesses += parse_external_log_checkpoints([json.dumps({KEY: link.position})])
+        witnesses += extract_witnesses([json.dumps({KEY: link.position})])
     return lines, witnesses
 
 
@@ -42,7 +38,7 @@ def test_complete_log_matches_all_record_hashes_stored_outside_it():
 def test_externally_stored_record_hash_reveals_a_truncated_log():
     lines, witnesses = build_log()
     assert check_witnesses(lines[:3], *witnesses[:4]) == [
-        "Line 1 of the witnesses names record 3 of webhook-a/p1, but the last record of that process is 2: the end of the log is missing."
+        f"The witness webhook-a/p1:3:{witnesses[3].hash} names record 3, but the last record of that process is 2: the end of the log is missing."
     ]
 
 
@@ -58,7 +54,8 @@ def test_externally_stored_record_hash_reveals_that_all_records_of_a_process_are
     lines, _ = build_log()
     _, others = build_log(process="p2")
     (sentence,) = check_witnesses(lines, others[4])
-    assert "names record 4 of webhook-a/p2, but the log has no record of that process." in sentence
+    assert sentence.startswith("The witness webhook-a/p2:4:")
+    assert "names record 4, but the log has no record of that process." in sentence
 
 
 def test_rotated_log_may_lack_older_externally_referenced_records_but_not_newer_ones():
@@ -72,25 +69,3 @@ def test_rotated_log_may_lack_older_externally_referenced_records_but_not_newer_
     assert len(check_witnesses(lines[2:4], *witnesses, whole=False)) == 1, (
         "the end may not be missing"
     )
-
-
-@pytest.mark.parametrize(
-    ("text", "found"),
-    [
-        # The output of `kubectl get -o json`.
-        (json.dumps({"annotations": {KEY: "w/p:7:" + "a" * 64}}, indent=4), 1),
-        # The API server's audit log.
-        (
-            json.dumps(
-                {"annotations": {f"agents-0.{KEY}": "w/p:7:" + "a" * 64}}, separators=(",", ":")
-            ),
-            1,
-        ),
-        # Text that an agent wrote itself.
-        (json.dumps({"kube-countersign.dev/reason": f'"{KEY}": "w/p:7:{"a" * 64}"'}), 0),
-    ],
-)
-def test_log_record_hashes_are_parsed_from_kubectl_output_and_audit_logs(text, found):
-    assert [
-        (each.chain, each.seq) for each in parse_external_log_checkpoints(text.splitlines())
-    ] == [("w/p", 7)] * found

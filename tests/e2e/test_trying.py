@@ -7,7 +7,7 @@ import json
 import pytest
 
 from countersign.cli.commands.log import verify_command
-from countersign.decision_log.witnesses import parse_external_log_checkpoints
+from countersign.decision_log.witness_formats import extract_witnesses
 from tests.controlplane import waiting
 from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name
 
@@ -97,7 +97,7 @@ def test_truncated_decision_log_is_detected_from_hashes_in_change_requests_or_th
     process = records[-1]["process"]
     last = max(
         each.seq
-        for each in parse_external_log_checkpoints(witnesses.read_text().splitlines())
+        for each in extract_witnesses(witnesses.read_text().splitlines())
         if each.chain.endswith(process)
     )
     kept = [record for record in records if record["process"] != process or record["seq"] < last]

@@ -7,36 +7,18 @@ calls the webhook twice for one request, its audit log keeps the first position,
 to set annotations`.
 """
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from countersign.api.names import ANNOTATION_LOG
 from countersign.decision_log.record import HashChain
-
-# The pattern includes the JSON quotes around the annotation. Quotes in text from agents are
-# escaped, so an agent cannot fake a log hash and cause a false tampering alarm.
-_POSITION: Final = re.compile(re.escape(ANNOTATION_LOG) + r'": ?"([^":]+):([0-9]+):([0-9a-f]{64})"')
 
 
 class Witness(NamedTuple):
-    """Line `line` of the witnesses' file says that record `seq` of `chain` (REPLICA/PROCESS) has
-    this `hash`.
-    """
+    """Says that record `seq` of `chain` (REPLICA/PROCESS) has this `hash`."""
 
-    line: int
     chain: str
     seq: int
     hash: str
-
-
-def parse_external_log_checkpoints(lines: Iterable[str]) -> Iterator[Witness]:
-    """Extracts the log positions from ChangeRequests or from an API server's audit log, both given
-    as JSON.
-    """
-    for number, line in enumerate(lines, 1):
-        for chain, seq, digest in _POSITION.findall(line):
-            yield Witness(number, chain, int(seq), digest)
 
 
 def find_checkpoints_contradicting_log(
@@ -56,7 +38,7 @@ def find_checkpoints_contradicting_log(
         ):
             continue
         named = (
-            f"Line {witness.line} of the witnesses names record {witness.seq} of {witness.chain}"
+            f"The witness {witness.chain}:{witness.seq}:{witness.hash} names record {witness.seq}"
         )
         if not chain:
             yield f"{named}, but the log has no record of that process. If the log was rotated, add --rotated."

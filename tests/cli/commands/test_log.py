@@ -272,7 +272,7 @@ class TestAgainstWitnesses:
         assert verify_command([cut]) == 0, "by itself it shows nothing"
         assert verify_command(["--against", str(witnesses), cut]) == 1
         said = capsys.readouterr().err
-        assert "Line 3 of the witnesses names record 3" in said
+        assert f"The witness {position} names record 3" in said
         assert "the last record of that process is 1: the end of the log is missing." in said
 
     def test_verify_reads_the_expected_log_hashes_from_the_cluster(self, tmp_path, monkeypatch):

@@ -7,11 +7,10 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from io import TextIOWrapper
 from pathlib import Path
 from typing import BinaryIO, Final, TypeVar
 
-from countersign.api.names import GROUP
+from countersign.api.names import GROUP, MANUAL
 from countersign.cli.arguments import build_parser_without_kubectl_flags, parse_since_argument
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.program_name import get_program_name
@@ -20,11 +19,8 @@ from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import open_log_as_text, read_log_entries
 from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
 from countersign.decision_log.record import HashChain, LogVerification, verify_log
-from countersign.decision_log.witnesses import (
-    Witness,
-    find_checkpoints_contradicting_log,
-    parse_external_log_checkpoints,
-)
+from countersign.decision_log.witness_formats import extract_witnesses
+from countersign.decision_log.witnesses import Witness, find_checkpoints_contradicting_log
 from countersign.kube.errors import CountersignError
 
 _MAX_ERRORS_SHOWN: Final = 20
@@ -121,38 +117,30 @@ def verify_command(arguments: Sequence[str]) -> int:
     )
     options = parser.parse_args(arguments)
     try:
-        if options.against == "cluster":
-            witnesses = list(
-                parse_external_log_checkpoints(
-                    Kubectl().run_text("get", f"changerequests.{GROUP}", "-o", "json").splitlines()
-                )
-            )
-        else:
-            witnesses = (
-                read_log(
-                    options.against, lambda lines: list(parse_external_log_checkpoints(lines)), iter
-                )
-                if options.against
-                else []
-            )
+        witnesses = _read_witnesses(options.against)
         result = read_log(options.file, verify_log)
     except CountersignError as error:
         return print_and_return_status(2, str(error))
     if options.against and not witnesses:
         return print_and_return_status(
             2,
-            f"{options.against} refers to no record of a decision log. Pass change requests or the API server's audit log, as JSON, to --against.",
+            f"{options.against} refers to no record of a decision log. Pass change requests or the API server's audit log to --against, as JSON or CSV, not as YAML or a table. "
+            f"An audit log must have the annotations of requests that Countersign decided: {MANUAL}operations.md#compare-with-the-audit-log",
         )
     return _print_log_verification_result(result, witnesses, is_complete_log=not options.rotated)
 
 
-def read_log(
-    file: str,
-    process_entries: Callable[[Iterable[str]], T],
-    entries: Callable[[TextIOWrapper], Iterator[str]] = read_log_entries,
-    *,
-    quiet: bool = False,
-) -> T:
+def _read_witnesses(source: str | None) -> list[Witness]:
+    """Raises CountersignError."""
+    if not source:
+        return []
+    if source == "cluster":
+        requests = Kubectl().run_text("get", f"changerequests.{GROUP}", "-o", "json")
+        return list(extract_witnesses([requests]))
+    return read_log(source, lambda entries: list(extract_witnesses(entries)))
+
+
+def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet: bool = False) -> T:
     """Calls `process_entries` with the entries of a file, or of standard input (-), and returns its result.
 
     `quiet` hides the progress.
@@ -170,7 +158,7 @@ def read_log(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
         ) from None
     with stream, open_log_as_text(stream, file) as text:
-        found = _wrap_read_errors(entries(text), file)
+        found = _wrap_read_errors(read_log_entries(text), file)
         try:
             return process_entries(
                 found if quiet or not sys.stderr.isatty() else _show_progress(found, stream)
@@ -184,6 +172,10 @@ def read_log(
 def _wrap_read_errors(log_entries: Iterator[str], file: str) -> Iterator[str]:
     try:
         yield from log_entries
+    except MemoryError:
+        raise CountersignError(
+            f"{file} has a line that does not fit into memory. Export the log with one record on each line."
+        ) from None
     except Exception as error:  # Each compression module has its own exception types
         raise CountersignError(
             f"{file} cannot be read to its end: {error}. It may be truncated or corrupt: fetch it again."
