@@ -2,6 +2,9 @@
 
 import json
 
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import unique_name
 from tests.demo.person import ShellUser
 
 
@@ -31,6 +34,42 @@ def test_doctor_confirms_protection_and_detects_an_outage(cluster, tmp_path):
     finally:
         cluster.start_webhook()
         cluster.wait_in_force()
+
+
+def test_doctor_proves_protection_beside_a_policy_that_lets_nobody_delete_namespaces(
+    cluster, tmp_path
+):
+    namespace = cluster.namespace("proven")
+    name = unique_name("keep-namespaces")
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["DELETE"],
+        "resources": ["namespaces"],
+    }
+    # Only dry runs are denied, so that other tests' namespaces can still go away.
+    policy = {
+        "matchConstraints": {"resourceRules": [rule]},
+        "validations": [{"expression": "!request.dryRun"}],
+    }
+    binding = {"policyName": name, "validationActions": ["Deny"]}
+
+    def is_intercepted():
+        return not cluster.delete_namespace("admin", namespace, dry_run=True).ok
+
+    with (
+        cluster.api.kept(
+            path("validatingadmissionpolicies"), {"metadata": {"name": name}, "spec": policy}
+        ),
+        cluster.api.kept(
+            path("validatingadmissionpolicybindings"), {"metadata": {"name": name}, "spec": binding}
+        ),
+    ):
+        waiting.until(is_intercepted, "the policy was to be loaded")
+        ran = ShellUser.at(cluster.paths, "admin", tmp_path).run("kubectl countersign doctor")
+    waiting.until(lambda: not is_intercepted(), "the policy was to be gone")
+    assert ran.code == 0, ran.text
+    assert "may not delete the service " in ran.text
 
 
 def test_report_is_the_same_from_the_cluster_and_from_the_decision_log(cluster, tmp_path):
