@@ -314,6 +314,17 @@ def test_doctor_reports_whether_agents_with_human_credentials_need_approval(spec
     )
 
 
+@pytest.mark.parametrize(
+    ("username", "is_warned"),
+    [("system:admin", True), ("system:serviceaccount:ci:doctor", False), ("admin", False)],
+)
+def test_doctor_warns_a_person_whose_username_counts_as_a_machine(username, is_warned):
+    cluster = build_cluster(build_log_collector("/var/log"))
+    cluster.username = username
+    warnings = get_messages(collect_findings(cluster, NOW), FindingState.CHECK)
+    assert [each.partition(",")[0] for each in warnings] == [f"You are {username}"] * is_warned
+
+
 def test_doctor_warns_about_an_environment_that_matches_no_namespace():
     """A misspelt label can cause this."""
     misspelt = [

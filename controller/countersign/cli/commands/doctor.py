@@ -34,6 +34,7 @@ from countersign.cli.commands.doctor_setup import (
     check_log_collector,
     check_namespace_owners,
     check_operator_running,
+    check_own_username,
     check_pods_ready,
     check_unset_protect_field,
     find_environments_without_namespaces,
@@ -214,6 +215,7 @@ def collect_findings(
             if proof.state is FindingState.FAILED
             else check_agent_objects_get_labelled(cluster, identities, own_namespace)
         ),
+        *check_own_username(cluster),
         *check_agent_service_accounts(absent, accounts),
         *check_operator_running(None if bindings is None else leases, own_namespace, now),
         *check_pods_ready(ours, own_namespace),

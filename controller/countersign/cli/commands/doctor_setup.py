@@ -8,6 +8,7 @@ from typing import Final
 
 from countersign.api.names import GROUP, MANUAL
 from countersign.api.views import EnvironmentView, read_environment
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
 from countersign.kube.document import (
     JsonObject,
     get_list,
@@ -81,6 +82,22 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
         "Elsewhere, --people-confirm lets them confirm with their own security key instead. "
         f"Then give agents credentials of their own: {MANUAL}install.md#whose-login-do-your-agents-use",
     )
+
+
+def check_own_username(cluster: KubectlClient) -> Iterator[Finding]:
+    """Warns a person whose kubeconfig makes them a machine, as that of k3s and RKE2 does."""
+    from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, is_machine_username  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+
+    try:
+        username = fetch_username(cluster)
+    except KubectlError:
+        return
+    if is_machine_username(username) and not username.startswith(SERVICE_ACCOUNT_PREFIX):
+        yield Finding(
+            FindingState.CHECK,
+            f"You are {username}, which counts as a machine. It cannot be a reviewer or use break-glass, and protectFrom: People does not apply to it.",
+            f"give each person a username, and keep this kubeconfig away from agents: {MANUAL}clusters.md#give-each-person-a-username",
+        )
 
 
 def _select_environments_covering_humans(
