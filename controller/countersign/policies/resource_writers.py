@@ -15,6 +15,7 @@ from countersign.api.names import (
     DEFAULT_ENVIRONMENT,
     GROUP,
     LABEL_AGENT,
+    MANUAL,
 )
 from countersign.api.sentences import OPERATOR_OWNS_STATUS
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
@@ -125,7 +126,8 @@ def build_request_and_approval_write_policies(
                     _build_no_new_break_glass_cel(),
                     join_with_and(build_is_human_cel(), _build_may_break_glass_cel()),
                 ),
-                f"Only a human with the verb {VERB} on protectedenvironments.{GROUP} may use break-glass. Cluster administrators have that verb; for others, bind the ClusterRole countersign-break-glass.",
+                f"Only a human with the verb {VERB} on protectedenvironments.{GROUP} may use break-glass. Cluster administrators have that verb; for others, bind the ClusterRole countersign-break-glass. "
+                f"A username that begins with system:, such as system:admin, counts as a machine: {MANUAL}breaking-glass.md",
             ),
         ],
     }
