@@ -173,7 +173,7 @@ def _detach_output_streams() -> None:
 def _dispatch_command(arguments: Sequence[str] | None) -> int:
     if not sys.stdout:  # stdout was closed, as with `>&-` in a shell
         raise OSError(errno.EBADF, os.strerror(errno.EBADF))
-    given = list(sys.argv[1:] if arguments is None else arguments)
+    given = _put_command_first(sys.argv[1:] if arguments is None else arguments)
     if given and given[0] in ("--help", "-h", "help"):
         print(_format_usage(), end="")
         return 0
@@ -208,6 +208,14 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
     return _run_command(name, given)
 
 
+def _put_command_first(words: Sequence[str]) -> list[str]:
+    if not words or words[0] in ("--help", "-h", "--version"):
+        return list(words)
+    from countersign.cli.arguments import move_flags_behind_command  # noqa: PLC0415  # Imported lazily for a fast start
+
+    return move_flags_behind_command(words, _SUBCOMMANDS)
+
+
 def complete() -> int:
     """The entry point of `kubectl_complete-countersign`, which kubectl runs for shell completion."""
     _prepare_output_streams()
@@ -217,8 +225,9 @@ def complete() -> int:
 def _print_shell_completions(typed_words: Sequence[str]) -> int:
     from countersign.app.plugin import complete_command_line  # noqa: PLC0415  # Imported lazily for a fast start
 
+    words = [*_put_command_first(typed_words[:-1]), *typed_words[-1:]]
     return complete_command_line(
-        typed_words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command
+        words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command
     )
 
 

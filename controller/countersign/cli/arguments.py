@@ -7,7 +7,7 @@ import io
 import shlex
 import shutil
 import textwrap
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import redirect_stderr, redirect_stdout
 from datetime import datetime, timedelta
 from typing import Final, NoReturn
@@ -24,6 +24,9 @@ _KUBECTL_FLAGS: Final = (
     ("--as", "USERNAME", "impersonate this user"),
     ("--as-group", "GROUP", "impersonate this group too (repeatable)"),
     ("--request-timeout", "TIME", "how long to wait for each API request, such as 10s"),
+)
+_FLAGS_BEFORE_COMMAND: Final = frozenset(
+    {"-n", "--namespace", "-o", "--output", *(flag for flag, _, _ in _KUBECTL_FLAGS)}
 )
 
 
@@ -115,6 +118,30 @@ def build_subcommand_parser(
     )
     parser.add_argument("what", choices=subcommands, help="the subcommand; each has its own --help")
     return parser
+
+
+def move_flags_behind_command(
+    words: Sequence[str], commands_with_subcommands: Collection[str]
+) -> list[str]:
+    """Moves kubectl's flags from before the command or subcommand to directly behind it."""
+    flags, rest = _split_leading_flags(words)
+    if not rest or rest[0].startswith("-"):
+        return list(words)
+    command = [rest.pop(0)]
+    if command[0] in commands_with_subcommands:
+        more, rest = _split_leading_flags(rest)
+        flags += more
+        if rest:
+            command.append(rest.pop(0))
+    return [*command, *flags, *rest]
+
+
+def _split_leading_flags(words: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Only known flags are split off, because the value of another could look like a command."""
+    end = 0
+    while end < len(words) and words[end].partition("=")[0] in _FLAGS_BEFORE_COMMAND:
+        end += 1 if "=" in words[end] else 2
+    return list(words[:end]), list(words[end:])
 
 
 def split_at_double_dash(arguments: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
