@@ -93,6 +93,11 @@ class FakeKubectl:
             self.put(document)
         return deepcopy(dict(document))
 
+    def try_creation(self, document: JsonObject) -> None:
+        """Fails if `answers` has an error for ("try", KIND)."""
+        if error := self.answers.get(("try", document["kind"])):
+            raise error
+
     def run_text(self, *arguments: str) -> str:
         if arguments not in self.answers and arguments[0] == "wait":
             return "condition met"

@@ -19,6 +19,8 @@ from countersign.api.status_types import Cause, Loss, LossKind, LossList, Report
 
 AWAITS_CONFIRMATION: Final = "WAITING FOR A PERSON'S TOUCH"
 AWAITS_RETENTION: Final = "SIGNED, BUT NOT KEPT YET"
+DRY_RUN: Final = "DRY RUN"
+"""Begins the denial of a dry run that would require approval."""
 UNDECIDED: Final = "COUNTERSIGN COULD NOT DECIDE"
 AGENT_SUSPENDED: Final = "AGENT SUSPENDED"
 AUDITED: Final = "would be refused"

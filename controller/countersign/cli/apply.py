@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from countersign.api.names import API_VERSION, MANUAL
+from countersign.api.sentences import DRY_RUN
 from countersign.cli.accounts import warn_of_missing_accounts, warn_of_unregistered_sponsors
 from countersign.cli.arguments import build_kubectl
 from countersign.cli.current_context import load_current_context
@@ -109,6 +110,7 @@ def apply_manifests(
         return 0
     for each in new:
         _validate_manifest(each)
+    _check_creations(cluster, [each for each, old in zip(merged, live, strict=True) if not old])
     terminal.print_line(to_yaml(new))
     for change, old in zip(merged, live, strict=True):
         if change and old:
@@ -140,6 +142,38 @@ def apply_manifests(
                 " is in force." if kind in _KINDS_WITH_IN_FORCE else " is applied.",
             )
     return 0
+
+
+def _check_creations(cluster: KubectlClient, documents: Sequence[JsonObject]) -> None:
+    """Creates the objects in a dry run, so that a missing namespace or permission, or a denial by
+    admission, stops the command before its first write. Raises CountersignError.
+
+    An object is left out if it needs a namespace or role that does not exist until then.
+    """
+    new = {(each["kind"], get_name(each)) for each in documents}
+    checks = [
+        partial(_dry_run_creation, cluster, each)
+        for each in documents
+        if ("Namespace", get_namespace(each)) not in new
+        and (get_string(each, "roleRef", "kind"), get_string(each, "roleRef", "name")) not in new
+    ]
+    if checks:
+        run_concurrently(*checks)
+
+
+def _dry_run_creation(cluster: KubectlClient, document: JsonObject) -> None:
+    try:
+        cluster.try_creation(document)
+    except KubectlError as error:
+        if DRY_RUN in error.answer:
+            return  # It requires approval, and only the real request opens the change request.
+        _fail_on_unknown_fields(document, error)
+        namespace = get_namespace(document)
+        if f'namespaces "{namespace}" not found' in error.answer:
+            raise CountersignError(
+                f"There is no namespace {namespace}. Nothing was changed. Correct the name, or create it first: kubectl create namespace {namespace}"
+            ) from None
+        raise KubectlError(f"{error}\nNothing was changed.", error.answer) from None
 
 
 def _create_object(cluster: KubectlClient, document: JsonObject) -> None:

@@ -85,6 +85,9 @@ class KubectlClient(Protocol):
         patch. Returns what the API server stored.
         """
 
+    def try_creation(self, document: JsonObject) -> None:
+        """Create `document` in a dry run. Warnings are left to the real request."""
+
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the
         document nor the answer.
@@ -146,6 +149,11 @@ class Kubectl:
         )
         _show_warnings(stderr)
         return _parse_json_output(answer)
+
+    def try_creation(self, document: JsonObject) -> None:
+        self._run_waiting_for_first_authentication(
+            ("create", "-f", "-", "--dry-run=server"), json.dumps(document)
+        )
 
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()

@@ -298,7 +298,7 @@ def deny_dry_run(
     return _build_denial(
         Reason.DRY_RUN,
         _build_denial_status_causes("DryRun", request_name, needs_human=True),
-        f"DRY RUN: this change to {denial_details.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
+        f"{sentences.DRY_RUN}: this change to {denial_details.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
     )
 
 

@@ -11,6 +11,7 @@ from countersign.cli import apply
 from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.commands import add_agent
 from countersign.cli.commands.add_agent import resolve_sponsor_usernames
+from countersign.cli.kubectl import KubectlError
 from countersign.cli.resource_names import derive_agent_name
 from tests.cli.commands._adding import BOB, print_manifests
 from tests.support.fake_kubectl import FakeKubectl
@@ -208,3 +209,36 @@ def test_printed_manifests_come_with_a_note_on_the_shared_namespace(capsys):
     printed = capsys.readouterr()
     assert "keep the Namespace agents in exactly one file" in printed.err
     assert "exactly one file" not in printed.out
+
+
+@pytest.mark.parametrize(
+    ("kind", "answer", "says"),
+    [
+        ("RoleBinding", 'namespaces "previews" not found', "kubectl create namespace previews"),
+        ("ClusterRole", 'User "bob" cannot create resource', "cannot create"),
+        ("AgentIdentity", "denied the request: invalid", "invalid"),
+    ],
+)
+def test_nothing_is_written_if_a_later_object_cannot_be_created(
+    monkeypatch, capsys, kind, answer, says
+):
+    cluster = FakeKubectl(answers={("try", kind): KubectlError(answer, answer)})
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", "bot", "-n", "previews", "--yes"]) == 1
+    error = capsys.readouterr().err
+    assert says in error
+    assert "Nothing was changed." in error
+    assert not cluster.written
+
+
+@pytest.mark.parametrize(
+    ("kind", "answer"),
+    [("AgentIdentity", "DRY RUN: would need"), ("ServiceAccount", 'namespaces "agents" not found')],
+)
+def test_needing_approval_or_an_earlier_object_does_not_stop_the_command(monkeypatch, kind, answer):
+    cluster = FakeKubectl(answers={("try", kind): KubectlError(answer, answer)})
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", "bot", "--yes"]) == 0
+    assert kind in {each["kind"] for _, each in cluster.written}
