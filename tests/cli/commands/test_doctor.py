@@ -243,16 +243,17 @@ def test_doctor_does_not_blame_audit_mode_for_a_policy_in_an_enforced_environmen
 
 def test_doctor_fails_without_agents_or_default_environment():
     assert (
-        collect_findings(FakeKubectl(build_environment()), NOW)[0].message
+        collect_findings(FakeKubectl(OPERATOR, build_environment()), NOW)[0].message
         == "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents."
     )
     without_default = FakeKubectl(
+        OPERATOR,
         build_agent(),
         build_environment("shop"),
         build_object("Namespace", "shop"),
         answers={build_dry_run_arguments("shop"): KubectlError(HELD, HELD)},
     )
-    for cluster_without in (FakeKubectl(build_agent()), without_default):
+    for cluster_without in (FakeKubectl(OPERATOR, build_agent()), without_default):
         first = collect_findings(cluster_without, NOW)[0]
         assert (first.state, first.message) == (FindingState.FAILED, NO_DEFAULT)
 
@@ -375,7 +376,7 @@ def test_doctor_does_not_warn_about_agent_permissions_that_only_indirectly_allow
     assert {finding.state for finding in findings} == {FindingState.OK}
     [said] = [message for message in get_messages(findings, FindingState.OK) if "bypass" in message]
     assert said.endswith(
-        "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#bypasses)."
+        "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#direct-and-indirect-bypasses)."
     )
 
 
@@ -649,26 +650,38 @@ def test_doctor_does_not_rule_out_a_bypass_for_an_agent_that_has_its_users_permi
     assert "posture.md" in found.remedy
 
 
-def test_doctor_lists_environments_without_spec_protect_and_shows_how_to_protect_only_data():
-    charts = build_environment()
-    charts["metadata"]["labels"] = {"app.kubernetes.io/part-of": "countersign"}
-    silent = [
-        build_environment("a", protectFrom="Agents"),
-        build_environment("b", protect="Everything"),
-        build_environment("c", mode="Audit"),
-    ]
-    named = [build_environment(f"prod-{number}", protectFrom="Everyone") for number in range(5)]
-    [found] = [
-        finding
-        for finding in collect_findings(build_cluster(charts, *silent, *named), NOW)
-        if "spec.protect" in finding.message
-    ]
-    assert [line.partition(":")[0] for line in found.details] == [
-        "default",
-        *(f"prod-{number}" for number in range(5)),
-    ]
-    assert "--set default.protect=Data" in found.details[0]
-    assert found.details[1].endswith("""prod-0 --type=merge -p '{"spec":{"protect":"Data"}}'""")
+def test_doctor_reports_nothing_else_after_an_uninstall():
+    stale = {"conditions": [{"type": "InForce", "status": "Unknown", "message": "Uninstalled."}]}
+    left = FakeKubectl(build_agent(), build_environment("production", stale))
+    [finding] = collect_findings(left, NOW)
+    assert finding.state is FindingState.FAILED
+    assert "Countersign is not installed" in finding.message
+
+
+def test_doctor_reports_audit_mode_once():
+    findings = collect_findings(build_cluster(build_environment(mode="Audit"), says=RECORDED), NOW)
+    assert [each.state for each in findings if "Audit" in each.message] == [FindingState.FAILED]
+
+
+def test_doctor_does_not_advise_waiting_for_an_operator_that_does_not_run():
+    stale = build_lease("2026-11-22T20:00:00.000000Z")
+    cluster = build_cluster(build_agent(conditions=()), stale, build_log_collector("/var/log"))
+    [warning] = get_messages(collect_findings(cluster, NOW), FindingState.CHECK)
+    assert warning.startswith("No operator is running.")
+
+
+def test_doctor_reports_the_bypasses_of_one_agent_together_with_one_remedy():
+    escalates = "CanEscalate everywhere: it may bind any role. Granted by ClusterRoleBinding/ops."
+    agent = build_agent(
+        "kiro",
+        IMPERSONATES,
+        f"{escalates} Remedy: remove bind.",
+        conditions=(GOOD, {"type": "Held", "status": "False"}),
+    )
+    [found] = [each for each in collect_findings(build_cluster(agent), NOW) if each.bypass]
+    assert "CanImpersonate" in found.message
+    assert found.details == (escalates,)
+    assert found.remedy.startswith("remove the agent from the role bindings")
 
 
 @pytest.mark.parametrize(

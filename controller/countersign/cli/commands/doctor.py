@@ -13,6 +13,7 @@ from typing import Final
 from countersign.api.deployers import identify_gitops_tool
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.status_types import ReportedBypass
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
 from countersign.cli.accounts import collect_namespaced_names, describe_missing_accounts
 from countersign.cli.arguments import build_command_parser, build_kubectl
@@ -23,6 +24,7 @@ from countersign.cli.commands.doctor_gitops import (
 from countersign.cli.commands.doctor_labels import check_agent_objects_get_labelled
 from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
+    AUDIT_REMEDY,
     MAX_NAMES_LISTED,
     ClusterCheck,
     ClusterObjects,
@@ -36,7 +38,6 @@ from countersign.cli.commands.doctor_setup import (
     check_operator_running,
     check_own_username,
     check_pods_ready,
-    check_unset_protect_field,
     find_environments_without_namespaces,
     warn_of_environments_without_namespaces,
 )
@@ -73,7 +74,7 @@ _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
     "Held": _RETRY_REMEDY,
-    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#logins-with-a-persons-rights",
+    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#what-the-operator-cannot-see",
 }
 """Remedies by a condition's reason or type, for conditions whose own message names none."""
 _SYSTEM_ENVIRONMENT: Final = "system-namespaces"
@@ -86,6 +87,12 @@ _EXPECTED_CONDITIONS: Final = {
     "agent": frozenset({"InForce", "Held"}),
 }
 """If these conditions are missing, the operator has not checked the environment or agent yet."""
+_UNINSTALLED: Final = Finding(
+    FindingState.FAILED,
+    "NOT IN FORCE: Countersign is not installed, so nothing requires approval. Only its custom resources are left.",
+    f"install it again: {MANUAL}install.md. To remove what is left instead, see {MANUAL}upgrade.md#uninstall",
+)
+_SEVERAL_BYPASSES_REMEDY: Final = "remove the agent from the role bindings named above, and bind the ClusterRole countersign-agent instead. For a remedy for each permission, run: kubectl countersign posture"
 _INDIRECT_BYPASSES: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
 
 
@@ -133,7 +140,10 @@ def collect_findings(
     """Runs all checks; the result of the dry-run deletion comes first. Raises KubectlError if
     Countersign's custom resources cannot be read.
     """
-    from countersign.cli.commands.doctor_proof import check_deletion_is_denied  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
+    from countersign.cli.commands.doctor_proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
+        check_deletion_is_denied,
+        has_webhook_configuration,
+    )
 
     environments, identities, *others = run_concurrently(
         partial(list_objects, cluster, f"protectedenvironments.{GROUP}"),
@@ -164,6 +174,8 @@ def collect_findings(
         partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
     namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
+    if bindings is not None and not bindings and not has_webhook_configuration(cluster):
+        return [_UNINSTALLED]
     accounts = collect_namespaced_names(service_accounts)
     # Find Countersign's namespace from its ClusterRoleBinding and not from its Lease, because an
     # agent could create a Lease with the same name in any namespace.
@@ -201,8 +213,13 @@ def collect_findings(
         own_namespace, environments, identities, namespaces or (), service_accounts or ()
     )
     proof = check_deletion_is_denied(cluster, objects, avoid)
-    return [
+    operator = list(
+        check_operator_running(None if bindings is None else leases, own_namespace, now)
+    )
+    findings = [
         proof,
+        *operator,
+        *check_pods_ready(ours, own_namespace),
         # If the dry-run deletion showed that protection does not work, do not report that people's
         # requests require approval.
         *(
@@ -217,11 +234,8 @@ def collect_findings(
         ),
         *check_own_username(cluster),
         *check_agent_service_accounts(absent, accounts),
-        *check_operator_running(None if bindings is None else leases, own_namespace, now),
-        *check_pods_ready(ours, own_namespace),
         *_check_status_conditions(list(map(read_environment, environments)), "environment"),
         *warn_of_environments_without_namespaces(sorted(empty - {_SYSTEM_ENVIRONMENT})),
-        *check_unset_protect_field(environments),
         *check_namespace_owners(namespaces or (), ours),
         *_check_status_conditions(agents, "agent"),
         *check_suspensions(identities),
@@ -230,6 +244,21 @@ def collect_findings(
         *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
+    ]
+    return _drop_consequences(findings, is_operator_down=bool(operator))
+
+
+def _drop_consequences(findings: Sequence[Finding], *, is_operator_down: bool) -> list[Finding]:
+    """Leaves out the warnings that have the remedy of a failure, and those that only wait for an
+    operator that does not run.
+    """
+    settled = {each.remedy for each in findings if each.state is FindingState.FAILED} - {""}
+    if is_operator_down:
+        settled.add(_RETRY_REMEDY)
+    return [
+        each
+        for each in findings
+        if each.state is not FindingState.CHECK or each.remedy not in settled
     ]
 
 
@@ -270,7 +299,7 @@ def _check_status_conditions(
             audit = Finding(
                 FindingState.CHECK,
                 "It is in Audit mode, so changes that would require approval are recorded and allowed.",
-                f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md",
+                AUDIT_REMEDY,
             )
             messages.setdefault(audit, []).append(name)
     for finding, names in messages.items():
@@ -282,30 +311,36 @@ def _check_status_conditions(
 
 
 def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
-    """Reports direct bypasses as warnings.
+    """Reports direct bypasses as warnings, one for all that RBAC grants to the same agents.
 
     Indirect ones are normal: even the chart's own role for agents has some.
     """
-    direct: dict[tuple[str, str], list[str]] = {}
+    direct: dict[tuple[ReportedBypass, ...], list[str]] = {}
     # A dict serves as an ordered set, so that the most severe bypasses stay first
     indirect: dict[str, None] = {}
     for identity in identities:
+        granted = []
         for bypass in identity.bypasses:
             if bypass.name in _INDIRECT_BYPASSES:
                 indirect[bypass.name] = None
+            elif bypass.is_granted_by_rbac:
+                granted.append(bypass)
             else:
-                direct.setdefault((bypass.description, bypass.remedy), []).append(identity.name)
-    for (message, remedy), names in direct.items():
+                direct.setdefault((bypass,), []).append(identity.name)
+        if granted:
+            direct.setdefault(tuple(granted), []).append(identity.name)
+    for (worst, *others), names in direct.items():
         yield Finding(
             FindingState.CHECK,
-            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {message}",
-            remedy,
+            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {worst.description}",
+            _SEVERAL_BYPASSES_REMEDY if others else worst.remedy,
+            tuple(each.description for each in others),
             bypass=True,
         )
     held_conditions = [identity.conditions.current.get("Held") for identity in identities]
     if held_conditions and all(each and each.status == "True" for each in held_conditions):
         more = (
-            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
+            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#direct-and-indirect-bypasses)."
             if indirect
             else ""
         )
@@ -322,5 +357,5 @@ def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[F
     yield from warn_of_privileged_gitops_accounts(of_tools)
     if privileged_accounts := tuple(each for each in descriptions if each not in of_tools):
         message = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
-        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
+        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#privileged-serviceaccounts"
         yield Finding(FindingState.CHECK, message, remedy, privileged_accounts)

@@ -18,7 +18,7 @@ def warn_of_privileged_gitops_accounts(descriptions: Sequence[str]) -> Iterator[
             FindingState.CHECK,
             "These privileged ServiceAccounts belong to a GitOps tool. What an agent does through that tool's API or through Git does not count as the agent's:",
             "do not register them as agents, because some of people's syncs and changes would then be denied. "
-            f"Give agents no token that may delete or sync, or set protectFrom: Everyone: {MANUAL}gitops.md#argo-cd-tokens",
+            f"Give agents no token that may delete or sync, or set protectFrom: Everyone: {MANUAL}gitops.md#agents-with-an-argo-cd-token",
             tuple(descriptions),
         )
 

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from countersign.api.names import MANUAL
 from countersign.cli.commands.doctor_setup import Finding, FindingState
 from countersign.cli.terminal import (
     StyledText,
@@ -62,6 +63,10 @@ def show_summary(findings: Sequence[Finding], terminal: Terminal, *, strict: boo
         )
     else:
         verdict = style_green("The dry run was denied, and no direct bypass was found.")
+    if not MANUAL.startswith("https://") and any(MANUAL in each.remedy for each in findings):
+        terminal.print_line(
+            f"The pages in {MANUAL} are in the repository that this plugin came from."
+        )
     warnings = "warning" if count[FindingState.CHECK] == 1 else "warnings"
     terminal.print_line(
         style_bold("Summary: "),

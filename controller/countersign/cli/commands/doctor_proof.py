@@ -12,7 +12,12 @@ from typing import Final
 from countersign.api.names import ANNOTATION_CREATED_BY, DEFAULT_ENVIRONMENT, MANUAL
 from countersign.api.types import Namespace, ProtectedEnvironment
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment, parse_namespace
-from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
+from countersign.cli.commands.doctor_setup import (
+    AUDIT_REMEDY,
+    ClusterObjects,
+    Finding,
+    FindingState,
+)
 from countersign.cli.dry_run_deletion import (
     CREATE_DEFAULT,
     NO_DEFAULT,
@@ -111,9 +116,7 @@ def _describe_attempt(
             return Finding(FindingState.OK, message)
         case AttemptOutcome.RECORDED:
             message = f"NOT IN FORCE: the environment {deletion.environment.meta.name} is in Audit mode. An agent's deletion is recorded, but not denied."
-            return Finding(
-                FindingState.FAILED, message, f"set its mode to Enforce: {MANUAL}trying.md"
-            )
+            return Finding(FindingState.FAILED, message, AUDIT_REMEDY)
         case AttemptOutcome.NOT_ALLOWED if "impersonate" in attempt.message:
             return Finding(
                 FindingState.FAILED,
@@ -123,7 +126,7 @@ def _describe_attempt(
         case _:
             is_registered = (
                 attempt.outcome is not AttemptOutcome.LET_THROUGH
-                or _has_webhook_configuration(cluster)
+                or has_webhook_configuration(cluster)
             )
             message = attempt.describe_failure(
                 deletion.agent,
@@ -138,7 +141,7 @@ def _suggest_helm_test(own_namespace: str) -> str:
     return f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
 
 
-def _has_webhook_configuration(cluster: KubectlClient) -> bool:
+def has_webhook_configuration(cluster: KubectlClient) -> bool:
     try:
         cluster.run_json("get", "validatingwebhookconfigurations", "countersign")
     except KubectlError as error:

@@ -23,6 +23,7 @@ from countersign.kube.words import format_truncated_list
 _LEASE_STALE_AFTER: Final = timedelta(minutes=1)
 """The operator renews its Lease every few seconds. The rest of this time allows for clock skew."""
 MAX_NAMES_LISTED: Final = 3  # The maximum number of names in one message
+AUDIT_REMEDY: Final = f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md"
 _NODE_LOG_PATHS: Final = frozenset(
     {"/var/log", "/var/log/pods", "/var/log/containers", "/var/lib/docker/containers"}
 )
@@ -80,7 +81,7 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
         "People need no approval, so neither does an AI agent that uses a person's credentials.",
         "require approval from people in production too: kubectl countersign protect NAMESPACE --from People. "
         "Elsewhere, --people-confirm lets them confirm with their own security key instead. "
-        f"Then give agents credentials of their own: {MANUAL}install.md#whose-login-do-your-agents-use",
+        f"Then give agents credentials of their own: {MANUAL}install.md#register-an-agent",
     )
 
 
@@ -105,25 +106,6 @@ def _select_environments_covering_humans(
 ) -> list[EnvironmentView]:
     views = map(read_environment, environments)
     return [each for each in views if each.protect_from != "Agents" and not each.is_audit]
-
-
-def check_unset_protect_field(environments: Iterable[JsonObject]) -> Iterator[Finding]:
-    """Lists the environments without `spec.protect`. In earlier versions, they required people's
-    approval only for deleting data.
-
-    New environments may lack the field too, so the finding is not a warning.
-    """
-    lines = []
-    for each in _select_environments_covering_humans(environments):
-        if not each.protect:
-            name = each.name
-            patch = f"""kubectl patch protectedenvironments.{GROUP} {name} --type=merge -p '{{"spec":{{"protect":"Data"}}}}'"""
-            lines.append(
-                f"{name}: {'upgrade the chart with --set default.protect=Data' if each.is_from_chart else patch}"
-            )
-    if lines:
-        message = "These environments have no spec.protect, so people also need approval to delete workloads or scale them to zero. If you want to protect only data, make this change (it requires approval):"
-        yield Finding(FindingState.OK, message, details=tuple(lines))
 
 
 def check_namespace_owners(
@@ -160,7 +142,7 @@ def check_namespace_owners(
         for kind, names in sorted(owned.items())
     )
     if others := owned.keys() - allowed - set(NAMESPACE_OWNER_KINDS):
-        remedy = f"{MANUAL}refused.md#owners-and-marks-of-a-namespace"
+        remedy = f"{MANUAL}refused.md#owners-labels-and-annotations-of-a-namespace"
         if listable := {kind for kind in others if "/" in kind}:
             remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
         message = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. These kinds currently own namespaces:"
@@ -254,7 +236,7 @@ def check_pods_ready(deployments: Iterable[JsonObject], own_namespace: str) -> I
         remedy = f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignreplicadown"
         yield Finding(
             FindingState.CHECK,
-            f"Not all pods are ready: {', '.join(missing)}. One more failure could cause an outage.",
+            f"Not all pods are ready: {', '.join(missing)}. Without a ready webhook, every protected change is denied.",
             remedy,
         )
 
@@ -264,7 +246,7 @@ def check_log_collector(daemon_sets: Sequence[JsonObject] | None, own_namespace:
 
     Log collectors have many names, but all of them mount the same directories of the nodes.
     """
-    remedy = f"send the logs of the pods in namespace {own_namespace} to a log store: {MANUAL}operations.md#the-decision-log"
+    remedy = f"send the logs of the pods in namespace {own_namespace} to a log store: {MANUAL}operations.md#ship-the-decision-log"
     if daemon_sets is None:
         return Finding(
             FindingState.CHECK,
