@@ -35,6 +35,7 @@ _COMMANDS: Final = {
     "withdraw": "countersign.cli.commands.withdraw:withdraw_command",
     "suspend": "countersign.cli.commands.suspend:suspend_command",
     "resume": "countersign.cli.commands.resume:resume_command",
+    "break-glass": "countersign.cli.commands.break_glass:break_glass_command",
     "log": "countersign.cli.commands.log:log_command",
     "version": "countersign.cli.commands.version:version_command",
     "completion": "countersign.cli.commands.completion_scripts:completion_command",
@@ -84,6 +85,7 @@ Respond to an incident:
   resume AGENT       allow a suspended agent to write again
   changes            list what agents created, changed and deleted
   undo NAME          revert an agent's changes, or restore what was deleted with approval
+  break-glass        announce an hour in which people need no approval
 
 Administer Countersign:
   add                register a reviewer, an agent or a cloud account
@@ -235,7 +237,7 @@ def _parse_command_descriptions() -> dict[str, str]:
     """The user-facing commands and their descriptions, parsed from the usage text."""
     import re  # noqa: PLC0415  # Imported lazily for a fast start
 
-    return dict(re.findall(r"(?m)^  ([a-z]+)\b.*?  +(.+)$", _USAGE))
+    return dict(re.findall(r"(?m)^  ([a-z-]+)\b.*?  +(.+)$", _USAGE))
 
 
 def _run_command(name: str, arguments: Sequence[str]) -> int:

@@ -36,7 +36,7 @@ def _read_overview() -> dict[str, dict[str, str]]:
     with contextlib.redirect_stdout(io.StringIO()) as printed:
         plugin.main(["--help"])
     return {
-        heading: dict(re.findall(r"(?m)^  ([a-z]+) .*? +(?<=  )(\S.*)$", lines))
+        heading: dict(re.findall(r"(?m)^  ([a-z-]+) .*? +(?<=  )(\S.*)$", lines))
         for heading, lines in re.findall(r"(?m)^(\S.*):\n((?:  .+\n)+)", printed.getvalue())
     }
 

@@ -62,7 +62,7 @@ def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
         )
         cluster.delete_namespace("alice", name).held()
 
-        # This is the documented command.
+        # This is the documented patch.
         told = build_break_glass_patch()
         answer = cluster.kubectl(
             "alice",
@@ -125,16 +125,17 @@ def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
 
 def test_break_glass_role_permits_every_documented_step(cluster, short, tmp_path):
     """Runs the documented commands, changing only the new reviewer's name and the waiting time."""
-    announce, register = re.findall(
+    announce, register, patches = re.findall(
         r"```sh\n(.*?)```", load_page("docs/breaking-glass.md").text, re.DOTALL
-    )[:2]
+    )[:3]
     oncall = cluster.new_human(
         f"{unique_name('oncall')}@example.com", role="countersign-break-glass"
     )
     person, new = ShellUser.at(cluster.paths, oncall, tmp_path), unique_name("dora")
     shutil.copyfile(f"{cluster.new_key(new)}.pub", tmp_path / "dora.pub")
     commands = [
-        announce.replace("+6 minutes", "+8 seconds"),
+        "set -e\n" + patches,
+        f"{announce.strip()} --in 15s",
         *register.replace("dora@example.com", f"{new}@example.com --yes").splitlines(),
     ]
     try:
