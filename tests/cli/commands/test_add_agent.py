@@ -225,7 +225,7 @@ def test_nothing_is_written_if_a_later_object_cannot_be_created(
     cluster = FakeKubectl(answers={("try", kind): KubectlError(answer, answer)})
     monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
     monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
-    assert main(["add", "agent", "bot", "-n", "previews", "--yes"]) == 1
+    assert main(["add", "agent", "bot", "--sponsor=bob", "-n", "previews", "--yes"]) == 1
     error = capsys.readouterr().err
     assert says in error
     assert "Nothing was changed." in error
