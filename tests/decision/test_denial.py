@@ -175,7 +175,7 @@ def test_denial_has_machine_readable_causes():
 
 def test_denial_tells_a_human_who_can_approve_and_how():
     message = denial.deny_pending_approval(build_denial_context(HUMAN), REQUEST, STATE).message
-    assert "Who can approve: bob, carol, dave" in message
+    assert "Who can approve: carol, dave" in message, "bob has approved"
     assert (
         f"Send them this command:\n  kubectl countersign approve {REQUEST.meta.name}\n" in message
     )

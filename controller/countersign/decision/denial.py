@@ -112,7 +112,7 @@ def deny_pending_approval(
     # warnings.
     waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."
     causes = _build_denial_status_causes("Pending", name, needs_human=True)
-    able = request_state.tally.eligible if request_state else ()
+    able = request_state.tally.remaining_reviewers if request_state else ()
     who = f"Who can approve: {format_truncated_list(able, _MAX_NAMES_LISTED) or 'nobody'}."
     helm = tuple(f"countersign: {each}" for each in advice.helm)
     in_place = f" {UPDATE_IN_PLACE}" if advice.in_place else ""
@@ -160,7 +160,7 @@ def deny_pending_approval(
                 )
             if advice.can_confirm:
                 needs += f" {_GET_A_KEY}"
-            if request_state and len(able) < required:
+            if request_state and len(request_state.tally.eligible) < required:
                 needs += f" {_TOO_FEW_REVIEWERS}"
             return _build_denial(
                 Reason.PENDING,

@@ -95,6 +95,12 @@ class ApprovalTally:
         return (*self.votes, self.confirmation) if self.confirmation else self.votes
 
     @property
+    def remaining_reviewers(self) -> tuple[str, ...]:
+        """The eligible reviewers who have not approved yet."""
+        approvers = {vote.reviewer for vote in self.votes}
+        return tuple(name for name in self.eligible if name not in approvers)
+
+    @property
     def displayed_approval_count(self) -> int:
         """The number of approvals to display.
 
