@@ -121,8 +121,11 @@ def _delete_interrupted_releases(layout: Layout) -> None:
             admin.delete(f"{secrets}/{secret['metadata']['name']}")
 
 
-def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -> None:
-    """Waits until the webhook is fully registered, and denies an agent's deletion.
+def wait_in_force(
+    admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN, is_audit: bool = False
+) -> None:
+    """Waits until the webhook is fully registered, and denies an agent's deletion. With
+    `is_audit`, it is enough that the webhook would deny it.
 
     The probe is a dry run on the agents' own namespace, so it leaves nothing behind, and would
     delete nothing if it were allowed.
@@ -130,7 +133,10 @@ def wait_in_force(admin: Api, agent: Api, *, timeout: float = IN_FORCE_WITHIN) -
     Raises: StartFailed: the message says what is missing.
     """
     waiting.until_no_obstacle(
-        lambda: _describe_missing_registration(admin) or _describe_missing_protection(agent),
+        lambda: (
+            _describe_missing_registration(admin)
+            or _describe_missing_protection(agent, is_audit=is_audit)
+        ),
         "Countersign was to come into force",
         timeout=timeout,
     )
@@ -187,12 +193,14 @@ def _describe_missing_registration(admin: Api) -> str:
     return f"no caBundle yet in {', '.join(bare)}: see the operator's log" if bare else ""
 
 
-def _describe_missing_protection(agent: Api) -> str:
+def _describe_missing_protection(agent: Api, *, is_audit: bool = False) -> str:
     try:
         answer = agent.request("DELETE", path("namespaces", AGENTS), params={"dryRun": "All"})
     except httpx.TransportError as error:
         return f"the API server does not answer: {error}"
     message = str(answer.body.get("message", ""))
+    if is_audit and any("would be refused" in warning for warning in answer.warnings):
+        return ""
     if answer.ok:
         return f"a dry run of deleting the namespace {AGENTS} as {agent.user} is let through"
     # A webhook entry that matches all users may soon be removed, so it is no proof.

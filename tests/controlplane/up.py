@@ -99,15 +99,13 @@ def _install(
         # Do this first, so that the operator compiles all admission policies only once.
         chart.install_crds(admin)
         everybody.register()
-    backend.install(
-        admin,
-        chart.merge_values(backend.base_values, chart.load_installed_values(layout)),
-        progress,
-    )
+    values = chart.merge_values(backend.base_values, chart.load_installed_values(layout))
+    backend.install(admin, values, progress)
+    is_audit = values.get("default", {}).get("mode") == "Audit"
     with progress.step("waiting until every agent's deletion is refused"):
         for name in AGENT_ROLES:
             with Api(kubeconfig.load(layout.user(name))) as agent:
-                chart.wait_in_force(admin, agent)
+                chart.wait_in_force(admin, agent, is_audit=is_audit)
                 chart.wait_labelled(agent)
 
 
