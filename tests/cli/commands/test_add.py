@@ -260,3 +260,9 @@ def test_renewing_a_passkey_changes_only_its_expiry():
     }
     with pytest.raises(CountersignError, match="bob has no passkey"):
         renew_passkeys("bob", BOB, NEVER)
+
+
+def test_too_long_a_list_is_rejected_in_plain_words(capsys):
+    teams = [f"--team=t{number}" for number in range(200)]
+    assert main(["add", "reviewer", "bob", "--keys", OLD, *teams, "-o", "yaml"]) == 1
+    assert "spec.teams: may have at most " in capsys.readouterr().err

@@ -334,6 +334,8 @@ def _describe_validation_error(error: ErrorDetails) -> str:
         return "there is no such field"
     if error["type"] == "missing":
         return "is missing"
+    if error["type"] == "too_long":
+        return f"may have at most {error['ctx']['max_length']} entries"
     if error["type"] == "string_pattern_mismatch":
         return PATTERN_HINTS[error["ctx"]["pattern"]]
     sentence = error["msg"].removeprefix("Value error, ")
