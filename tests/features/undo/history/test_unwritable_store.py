@@ -293,3 +293,17 @@ def test_fully_recorded_deletion_reports_no_loss(kept, operator):
     reconcile_with_retention(operator)
     operator.reconcile_once(operator.losses)
     assert get_retention_record(kept.world, request)["data"]["lost"] == "[]"
+
+
+@pytest.mark.parametrize(
+    ("by", "part_of", "is_warned"),
+    [
+        ("alice@example.com", "countersign", False),
+        ("alice@example.com", "shop", True),
+        (KIRO, "countersign", True),
+    ],
+)
+def test_uninstalling_does_not_warn_that_the_chart_was_not_recorded(kept, by, part_of, is_warned):
+    kept.create(labels={"app.kubernetes.io/part-of": part_of})
+    kept.api.failing[build_write_call("configmaps")] = ApiError(403, "forbidden")
+    assert ("warnings" in kept.delete(by=by)) is is_warned

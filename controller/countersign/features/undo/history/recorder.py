@@ -388,7 +388,9 @@ class HistoryRecorder:
                 (is_controller or is_terminating) and not failure.is_permanent
             ):
                 raise StoreUnwritableError(str(failure))
-            lost = "the history could not be written"
+            # An uninstallation removes our permissions first, and then the rest of the chart.
+            if isinstance(who, Agent) or is_aside or not _is_part_of_chart(subject):
+                lost = "the history could not be written"
         if lost and is_aside:
             raise CannotDecideError(lost)
         return "" if request.operation is Operation.CREATE else lost
@@ -396,6 +398,11 @@ class HistoryRecorder:
     async def drain_background_writes(self) -> None:
         """Wait for the history writes that continue after their review was answered."""
         await asyncio.gather(*self._background_writes)
+
+
+def _is_part_of_chart(subject: JsonObject) -> bool:
+    labels = get_string_map(subject, "metadata", "labels")
+    return labels.get("app.kubernetes.io/part-of") == "countersign"
 
 
 def _will_cascade_be_recorded(request: Request, change_request_status: JsonObject) -> bool:
