@@ -270,6 +270,7 @@ def test_doctor_skips_namespaces_whose_dry_run_would_prove_nothing():
         build_object("Namespace", "b-going", deletionTimestamp="2026-11-22T20:00:00Z"),
         build_object("Namespace", "c-signed"),
         build_object("Namespace", "guards"),
+        build_object("Namespace", "guards-history"),
     ]
     assert collect_findings(build_cluster(request, *others), NOW)[0].state is FindingState.OK
 

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
+from countersign.api.history import get_history_namespace
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.status_types import ReportedBypass
@@ -189,6 +190,7 @@ def collect_findings(
     )
     avoid = {
         own_namespace,
+        get_history_namespace(own_namespace),
         *(parse_change_request_view(request).target.name for request in approved),
     }
     absent = (
