@@ -52,7 +52,7 @@ def read_usernames(file: str, terminal: Terminal) -> list[str]:
         raise CountersignError(f"{file} contains no usernames. Write {_FORMAT_HINT}.")
     if invalid := [line for line in lines if _has_invalid_characters(line)]:
         raise CountersignError(
-            f"{file}: {_quote(invalid[:1])} is not a username. Write {_FORMAT_HINT}, and save the file as UTF-8."
+            f"{file}: {_quote(invalid[:1])} is not a username. Write {_FORMAT_HINT}, remove any other columns, and save the file as UTF-8."
         )
     prose = [line for line in lines if not _looks_like_username(line)]  # step 3
     if prose and any(map(_ADDRESS.fullmatch, lines)):
