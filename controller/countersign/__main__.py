@@ -35,6 +35,7 @@ _COMMANDS: Final = {
     "withdraw": "countersign.cli.commands.withdraw:withdraw_command",
     "suspend": "countersign.cli.commands.suspend:suspend_command",
     "resume": "countersign.cli.commands.resume:resume_command",
+    "break-glass": "countersign.cli.commands.break_glass:break_glass_command",
     "log": "countersign.cli.commands.log:log_command",
     "version": "countersign.cli.commands.version:version_command",
     "completion": "countersign.cli.commands.completion_scripts:completion_command",
@@ -84,6 +85,7 @@ Respond to an incident:
   resume AGENT       allow a suspended agent to write again
   changes            list what agents created, changed and deleted
   undo NAME          revert an agent's changes, or restore what was deleted with approval
+  break-glass        announce an hour in which people need no approval
 
 Administer Countersign:
   add                register a reviewer, an agent or a cloud account
@@ -173,7 +175,7 @@ def _detach_output_streams() -> None:
 def _dispatch_command(arguments: Sequence[str] | None) -> int:
     if not sys.stdout:  # stdout was closed, as with `>&-` in a shell
         raise OSError(errno.EBADF, os.strerror(errno.EBADF))
-    given = list(sys.argv[1:] if arguments is None else arguments)
+    given = _put_command_first(sys.argv[1:] if arguments is None else arguments)
     if given and given[0] in ("--help", "-h", "help"):
         print(_format_usage(), end="")
         return 0
@@ -208,6 +210,14 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
     return _run_command(name, given)
 
 
+def _put_command_first(words: Sequence[str]) -> list[str]:
+    if not words or words[0] in ("--help", "-h", "--version"):
+        return list(words)
+    from countersign.cli.arguments import move_flags_behind_command  # noqa: PLC0415  # Imported lazily for a fast start
+
+    return move_flags_behind_command(words, _SUBCOMMANDS)
+
+
 def complete() -> int:
     """The entry point of `kubectl_complete-countersign`, which kubectl runs for shell completion."""
     _prepare_output_streams()
@@ -217,8 +227,9 @@ def complete() -> int:
 def _print_shell_completions(typed_words: Sequence[str]) -> int:
     from countersign.app.plugin import complete_command_line  # noqa: PLC0415  # Imported lazily for a fast start
 
+    words = [*_put_command_first(typed_words[:-1]), *typed_words[-1:]]
     return complete_command_line(
-        typed_words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command
+        words, _parse_command_descriptions(), _SUBCOMMANDS, _dispatch_command
     )
 
 
@@ -226,7 +237,7 @@ def _parse_command_descriptions() -> dict[str, str]:
     """The user-facing commands and their descriptions, parsed from the usage text."""
     import re  # noqa: PLC0415  # Imported lazily for a fast start
 
-    return dict(re.findall(r"(?m)^  ([a-z]+)\b.*?  +(.+)$", _USAGE))
+    return dict(re.findall(r"(?m)^  ([a-z-]+)\b.*?  +(.+)$", _USAGE))
 
 
 def _run_command(name: str, arguments: Sequence[str]) -> int:

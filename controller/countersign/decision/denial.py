@@ -112,7 +112,7 @@ def deny_pending_approval(
     # warnings.
     waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."
     causes = _build_denial_status_causes("Pending", name, needs_human=True)
-    able = request_state.tally.eligible if request_state else ()
+    able = request_state.tally.remaining_reviewers if request_state else ()
     who = f"Who can approve: {format_truncated_list(able, _MAX_NAMES_LISTED) or 'nobody'}."
     helm = tuple(f"countersign: {each}" for each in advice.helm)
     in_place = f" {UPDATE_IN_PLACE}" if advice.in_place else ""
@@ -160,7 +160,7 @@ def deny_pending_approval(
                 )
             if advice.can_confirm:
                 needs += f" {_GET_A_KEY}"
-            if request_state and len(able) < required:
+            if request_state and len(request_state.tally.eligible) < required:
                 needs += f" {_TOO_FEW_REVIEWERS}"
             return _build_denial(
                 Reason.PENDING,
@@ -309,7 +309,7 @@ def deny_dry_run(
     return _build_denial(
         Reason.DRY_RUN,
         _build_denial_status_causes("DryRun", request_name, needs_human=True),
-        f"DRY RUN: this change to {denial_details.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
+        f"{sentences.DRY_RUN}: this change to {denial_details.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
     )
 
 

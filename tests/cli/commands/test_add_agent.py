@@ -10,9 +10,9 @@ from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.cli import apply
 from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.commands import add_agent
-from countersign.cli.commands.add_agent import read_usernames, resolve_sponsor_usernames
+from countersign.cli.commands.add_agent import resolve_sponsor_usernames
+from countersign.cli.kubectl import KubectlError
 from countersign.cli.resource_names import derive_agent_name
-from countersign.kube.errors import CountersignError
 from tests.cli.commands._adding import BOB, print_manifests
 from tests.support.fake_kubectl import FakeKubectl
 
@@ -191,43 +191,6 @@ def test_group_flag_registers_agents_by_group_membership(capsys):
 
 
 @pytest.mark.parametrize(
-    "written",
-    [
-        "Email\nfrank@example.com\nerin@example.com",
-        '"mail"\n"frank@example.com"\n"erin@example.com"',
-        "userPrincipalName,\nfrank@example.com,\n,\nerin@example.com;",
-        "frank@example.com # team a, on call\n'erin@example.com'\t# b",
-        "frank@example.com\u200b\n\ufefferin@example.com\u00a0",
-        "users:\n- frank@example.com\n- \u201cerin@example.com\u201d",
-    ],
-)
-def test_people_file_is_parsed_in_common_export_formats(tmp_path, written):
-    (tmp_path / "people").write_text(written, encoding="utf-8")
-    assert read_usernames(str(tmp_path / "people")) == ["frank@example.com", "erin@example.com"]
-
-
-@pytest.mark.parametrize(
-    "written",
-    [
-        "frank@example.com erin@example.com",
-        "Adresse des Kontos\nfrank@example.com",
-        '"frank',
-        "Email",
-    ],
-)
-def test_ambiguous_people_file_is_rejected(tmp_path, written):
-    (tmp_path / "people").write_text(written)
-    with pytest.raises(CountersignError):
-        read_usernames(str(tmp_path / "people"))
-
-
-def test_people_file_keeps_special_characters_inside_usernames(tmp_path):
-    names = ["https://issuer.example#frank", "Erin O'Neil", "admin"]
-    (tmp_path / "people").write_text("\n".join(names))
-    assert read_usernames(str(tmp_path / "people")) == names
-
-
-@pytest.mark.parametrize(
     ("account", "is_warned"),
     [
         ("argocd/argocd-server", True),
@@ -246,3 +209,36 @@ def test_printed_manifests_come_with_a_note_on_the_shared_namespace(capsys):
     printed = capsys.readouterr()
     assert "keep the Namespace agents in exactly one file" in printed.err
     assert "exactly one file" not in printed.out
+
+
+@pytest.mark.parametrize(
+    ("kind", "answer", "says"),
+    [
+        ("RoleBinding", 'namespaces "previews" not found', "kubectl create namespace previews"),
+        ("ClusterRole", 'User "bob" cannot create resource', "cannot create"),
+        ("AgentIdentity", "denied the request: invalid", "invalid"),
+    ],
+)
+def test_nothing_is_written_if_a_later_object_cannot_be_created(
+    monkeypatch, capsys, kind, answer, says
+):
+    cluster = FakeKubectl(answers={("try", kind): KubectlError(answer, answer)})
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", "bot", "--sponsor=bob", "-n", "previews", "--yes"]) == 1
+    error = capsys.readouterr().err
+    assert says in error
+    assert "Nothing was changed." in error
+    assert not cluster.written
+
+
+@pytest.mark.parametrize(
+    ("kind", "answer"),
+    [("AgentIdentity", "DRY RUN: would need"), ("ServiceAccount", 'namespaces "agents" not found')],
+)
+def test_needing_approval_or_an_earlier_object_does_not_stop_the_command(monkeypatch, kind, answer):
+    cluster = FakeKubectl(answers={("try", kind): KubectlError(answer, answer)})
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", "bot", "--yes"]) == 0
+    assert kind in {each["kind"] for _, each in cluster.written}

@@ -185,18 +185,75 @@ def test_doctor_fails_on_any_dry_run_result_but_a_countersign_denial(says, begin
     assert first.message.startswith(begins)
 
 
+FOREIGN = {
+    "webhook": 'Error from server (Forbidden): admission webhook "validation.gatekeeper.sh" denied the request: no',
+    "webhook that is down": 'Error from server (InternalError): Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": refused',
+    "webhook with side effects": 'Error from server (BadRequest): admission webhook "a.example.com" does not support dry run',
+    "policy": "The namespaces \"a\" is invalid: : ValidatingAdmissionPolicy 'keep' with binding 'keep' denied request: no",
+    "policy, after a warning": "Warning: careful\nThe namespaces \"a\" is invalid: : ValidatingAdmissionPolicy 'keep' with binding 'keep' denied request: no",
+}
+
+
+@pytest.mark.parametrize("foreign", FOREIGN)
+@pytest.mark.parametrize(
+    ("says", "begins"),
+    [
+        (HELD, "Protection is in force: agent kiro may not delete the namespace payments "),
+        ("", "NOT IN FORCE: an agent's deletion was allowed"),
+    ],
+)
+def test_doctor_tries_the_next_namespace_if_another_controller_stops_its_dry_run(
+    foreign, says, begins
+):
+    cluster = build_cluster(build_object("Namespace", "accounting"), says=says)
+    cluster.answers[build_dry_run_arguments("accounting")] = KubectlError("", FOREIGN[foreign])
+    assert collect_findings(cluster, NOW)[0].message.startswith(begins)
+
+
+@pytest.mark.parametrize("kind", ["Service", "PersistentVolumeClaim"])
+@pytest.mark.parametrize(
+    ("answer", "begins"),
+    [
+        (
+            KubectlError("", HELD),
+            "Protection is in force: agent kiro may not delete the {} payments/db ",
+        ),
+        (KubectlError("", UNANSWERED), "FAILS CLOSED: "),
+        ("deleted", "NOT TESTED: the admission policy keep, which is not Countersign's"),
+    ],
+)
+def test_doctor_tries_other_kinds_if_a_policy_covers_every_namespace(kind, answer, begins):
+    cluster = build_cluster(build_object(kind, "db", namespace="payments"), says=FOREIGN["policy"])
+    flags = build_dry_run_arguments()[3:]
+    cluster.answers["delete", kind.lower(), "db", "--namespace=payments", *flags] = answer
+    assert collect_findings(cluster, NOW)[0].message.startswith(begins.format(kind.lower()))
+
+
+def test_doctor_does_not_blame_audit_mode_for_a_policy_in_an_enforced_environment():
+    shop = build_environment("shop", namespaces={"selector": {"matchLabels": {"team": "shop"}}})
+    cluster = build_cluster(
+        build_environment(mode="Audit"),
+        shop,
+        build_object("Namespace", "shop", labels={"team": "shop"}),
+        says=RECORDED,
+    )
+    cluster.answers[build_dry_run_arguments("shop")] = KubectlError("", FOREIGN["webhook"])
+    assert collect_findings(cluster, NOW)[0].message.startswith("NOT TESTED: the webhook ")
+
+
 def test_doctor_fails_without_agents_or_default_environment():
     assert (
-        collect_findings(FakeKubectl(build_environment()), NOW)[0].message
+        collect_findings(FakeKubectl(OPERATOR, build_environment()), NOW)[0].message
         == "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents."
     )
     without_default = FakeKubectl(
+        OPERATOR,
         build_agent(),
         build_environment("shop"),
         build_object("Namespace", "shop"),
         answers={build_dry_run_arguments("shop"): KubectlError(HELD, HELD)},
     )
-    for cluster_without in (FakeKubectl(build_agent()), without_default):
+    for cluster_without in (FakeKubectl(OPERATOR, build_agent()), without_default):
         first = collect_findings(cluster_without, NOW)[0]
         assert (first.state, first.message) == (FindingState.FAILED, NO_DEFAULT)
 
@@ -213,6 +270,7 @@ def test_doctor_skips_namespaces_whose_dry_run_would_prove_nothing():
         build_object("Namespace", "b-going", deletionTimestamp="2026-11-22T20:00:00Z"),
         build_object("Namespace", "c-signed"),
         build_object("Namespace", "guards"),
+        build_object("Namespace", "guards-history"),
     ]
     assert collect_findings(build_cluster(request, *others), NOW)[0].state is FindingState.OK
 
@@ -256,6 +314,17 @@ def test_doctor_reports_whether_agents_with_human_credentials_need_approval(spec
         state is FindingState.CHECK,
         state is FindingState.OK,
     )
+
+
+@pytest.mark.parametrize(
+    ("username", "is_warned"),
+    [("system:admin", True), ("system:serviceaccount:ci:doctor", False), ("admin", False)],
+)
+def test_doctor_warns_a_person_whose_username_counts_as_a_machine(username, is_warned):
+    cluster = build_cluster(build_log_collector("/var/log"))
+    cluster.username = username
+    warnings = get_messages(collect_findings(cluster, NOW), FindingState.CHECK)
+    assert [each.partition(",")[0] for each in warnings] == [f"You are {username}"] * is_warned
 
 
 def test_doctor_warns_about_an_environment_that_matches_no_namespace():
@@ -308,7 +377,7 @@ def test_doctor_does_not_warn_about_agent_permissions_that_only_indirectly_allow
     assert {finding.state for finding in findings} == {FindingState.OK}
     [said] = [message for message in get_messages(findings, FindingState.OK) if "bypass" in message]
     assert said.endswith(
-        "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#bypasses)."
+        "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#direct-and-indirect-bypasses)."
     )
 
 
@@ -582,26 +651,38 @@ def test_doctor_does_not_rule_out_a_bypass_for_an_agent_that_has_its_users_permi
     assert "posture.md" in found.remedy
 
 
-def test_doctor_lists_environments_without_spec_protect_and_shows_how_to_protect_only_data():
-    charts = build_environment()
-    charts["metadata"]["labels"] = {"app.kubernetes.io/part-of": "countersign"}
-    silent = [
-        build_environment("a", protectFrom="Agents"),
-        build_environment("b", protect="Everything"),
-        build_environment("c", mode="Audit"),
-    ]
-    named = [build_environment(f"prod-{number}", protectFrom="Everyone") for number in range(5)]
-    [found] = [
-        finding
-        for finding in collect_findings(build_cluster(charts, *silent, *named), NOW)
-        if "spec.protect" in finding.message
-    ]
-    assert [line.partition(":")[0] for line in found.details] == [
-        "default",
-        *(f"prod-{number}" for number in range(5)),
-    ]
-    assert "--set default.protect=Data" in found.details[0]
-    assert found.details[1].endswith("""prod-0 --type=merge -p '{"spec":{"protect":"Data"}}'""")
+def test_doctor_reports_nothing_else_after_an_uninstall():
+    stale = {"conditions": [{"type": "InForce", "status": "Unknown", "message": "Uninstalled."}]}
+    left = FakeKubectl(build_agent(), build_environment("production", stale))
+    [finding] = collect_findings(left, NOW)
+    assert finding.state is FindingState.FAILED
+    assert "Countersign is not installed" in finding.message
+
+
+def test_doctor_reports_audit_mode_once():
+    findings = collect_findings(build_cluster(build_environment(mode="Audit"), says=RECORDED), NOW)
+    assert [each.state for each in findings if "Audit" in each.message] == [FindingState.FAILED]
+
+
+def test_doctor_does_not_advise_waiting_for_an_operator_that_does_not_run():
+    stale = build_lease("2026-11-22T20:00:00.000000Z")
+    cluster = build_cluster(build_agent(conditions=()), stale, build_log_collector("/var/log"))
+    [warning] = get_messages(collect_findings(cluster, NOW), FindingState.CHECK)
+    assert warning.startswith("No operator is running.")
+
+
+def test_doctor_reports_the_bypasses_of_one_agent_together_with_one_remedy():
+    escalates = "CanEscalate everywhere: it may bind any role. Granted by ClusterRoleBinding/ops."
+    agent = build_agent(
+        "kiro",
+        IMPERSONATES,
+        f"{escalates} Remedy: remove bind.",
+        conditions=(GOOD, {"type": "Held", "status": "False"}),
+    )
+    [found] = [each for each in collect_findings(build_cluster(agent), NOW) if each.bypass]
+    assert "CanImpersonate" in found.message
+    assert found.details == (escalates,)
+    assert found.remedy.startswith("remove the agent from the role bindings")
 
 
 @pytest.mark.parametrize(

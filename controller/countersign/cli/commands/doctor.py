@@ -1,6 +1,6 @@
 """`kubectl countersign doctor`: checks whether protection is in force, and lists open problems.
 
-A dry-run deletion proves the protection. Other findings come from the status that the operator
+A dry-run deletion proves the protection (doctor_proof.py). Other findings come from the status that the operator
 writes, and from doctor_setup.py.
 """
 
@@ -11,8 +11,10 @@ from functools import partial
 from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
+from countersign.api.history import get_history_namespace
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.status_types import ReportedBypass
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
 from countersign.cli.accounts import collect_namespaced_names, describe_missing_accounts
 from countersign.cli.arguments import build_command_parser, build_kubectl
@@ -23,6 +25,7 @@ from countersign.cli.commands.doctor_gitops import (
 from countersign.cli.commands.doctor_labels import check_agent_objects_get_labelled
 from countersign.cli.commands.doctor_output import show_findings, show_summary
 from countersign.cli.commands.doctor_setup import (
+    AUDIT_REMEDY,
     MAX_NAMES_LISTED,
     ClusterCheck,
     ClusterObjects,
@@ -34,14 +37,13 @@ from countersign.cli.commands.doctor_setup import (
     check_log_collector,
     check_namespace_owners,
     check_operator_running,
+    check_own_username,
     check_pods_ready,
-    check_unset_protect_field,
     find_environments_without_namespaces,
     warn_of_environments_without_namespaces,
 )
 from countersign.cli.kubectl import (
     KubectlClient,
-    KubectlError,
     list_if_allowed,
     list_objects,
     run_concurrently,
@@ -73,7 +75,7 @@ _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
     "Held": _RETRY_REMEDY,
-    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#logins-with-a-persons-rights",
+    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#what-the-operator-cannot-see",
 }
 """Remedies by a condition's reason or type, for conditions whose own message names none."""
 _SYSTEM_ENVIRONMENT: Final = "system-namespaces"
@@ -86,6 +88,12 @@ _EXPECTED_CONDITIONS: Final = {
     "agent": frozenset({"InForce", "Held"}),
 }
 """If these conditions are missing, the operator has not checked the environment or agent yet."""
+_UNINSTALLED: Final = Finding(
+    FindingState.FAILED,
+    "NOT IN FORCE: Countersign is not installed, so nothing requires approval. Only its custom resources are left.",
+    f"install it again: {MANUAL}install.md. To remove what is left instead, see {MANUAL}upgrade.md#uninstall",
+)
+_SEVERAL_BYPASSES_REMEDY: Final = "remove the agent from the role bindings named above, and bind the ClusterRole countersign-agent instead. For a remedy for each permission, run: kubectl countersign posture"
 _INDIRECT_BYPASSES: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
 
 
@@ -133,6 +141,11 @@ def collect_findings(
     """Runs all checks; the result of the dry-run deletion comes first. Raises KubectlError if
     Countersign's custom resources cannot be read.
     """
+    from countersign.cli.commands.doctor_proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
+        check_deletion_is_denied,
+        has_webhook_configuration,
+    )
+
     environments, identities, *others = run_concurrently(
         partial(list_objects, cluster, f"protectedenvironments.{GROUP}"),
         partial(list_objects, cluster, f"agentidentities.{GROUP}"),
@@ -162,6 +175,8 @@ def collect_findings(
         partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
     namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
+    if bindings is not None and not bindings and not has_webhook_configuration(cluster):
+        return [_UNINSTALLED]
     accounts = collect_namespaced_names(service_accounts)
     # Find Countersign's namespace from its ClusterRoleBinding and not from its Lease, because an
     # agent could create a Lease with the same name in any namespace.
@@ -175,6 +190,7 @@ def collect_findings(
     )
     avoid = {
         own_namespace,
+        get_history_namespace(own_namespace),
         *(parse_change_request_view(request).target.name for request in approved),
     }
     absent = (
@@ -194,15 +210,18 @@ def collect_findings(
         [each for each in environments if get_name(each) not in empty]
     )
     ours = [each for each in deployments or () if get_namespace(each) == own_namespace]
-    proof = _check_deletion_is_denied(
-        cluster, environments, identities, namespaces or (), avoid, own_namespace
-    )
     agents = list(map(read_agent, identities))
     objects = ClusterObjects(
         own_namespace, environments, identities, namespaces or (), service_accounts or ()
     )
-    return [
+    proof = check_deletion_is_denied(cluster, objects, avoid)
+    operator = list(
+        check_operator_running(None if bindings is None else leases, own_namespace, now)
+    )
+    findings = [
         proof,
+        *operator,
+        *check_pods_ready(ours, own_namespace),
         # If the dry-run deletion showed that protection does not work, do not report that people's
         # requests require approval.
         *(
@@ -215,12 +234,10 @@ def collect_findings(
             if proof.state is FindingState.FAILED
             else check_agent_objects_get_labelled(cluster, identities, own_namespace)
         ),
+        *check_own_username(cluster),
         *check_agent_service_accounts(absent, accounts),
-        *check_operator_running(None if bindings is None else leases, own_namespace, now),
-        *check_pods_ready(ours, own_namespace),
         *_check_status_conditions(list(map(read_environment, environments)), "environment"),
         *warn_of_environments_without_namespaces(sorted(empty - {_SYSTEM_ENVIRONMENT})),
-        *check_unset_protect_field(environments),
         *check_namespace_owners(namespaces or (), ours),
         *_check_status_conditions(agents, "agent"),
         *check_suspensions(identities),
@@ -230,88 +247,21 @@ def collect_findings(
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, own_namespace),
     ]
+    return _drop_consequences(findings, is_operator_down=bool(operator))
 
 
-def _check_deletion_is_denied(
-    cluster: KubectlClient,
-    environments: Sequence[JsonObject],
-    identities: Sequence[JsonObject],
-    namespaces: Sequence[JsonObject],
-    namespaces_to_avoid: set[str],
-    own_namespace: str,
-) -> Finding:
-    from countersign.api.v1alpha1 import (  # noqa: PLC0415  # Imported lazily for a fast `--help`
-        parse_agent_identity,
-        parse_environment,
-        parse_namespace,
-    )
-    from countersign.cli.dry_run_deletion import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
-        CREATE_DEFAULT,
-        NO_DEFAULT,
-        AttemptOutcome,
-        choose_agent_and_namespace_for_dry_run,
-    )
-
-    helm_test = f"run `helm test countersign -n {own_namespace}`, which verifies protection with a temporary agent"
-    if not identities:
-        return Finding(
-            FindingState.FAILED,
-            "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
-            f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}install.md",
-        )
-    if all(get_name(each) != DEFAULT_ENVIRONMENT for each in environments):
-        return Finding(FindingState.FAILED, NO_DEFAULT, CREATE_DEFAULT)
-    deletion = choose_agent_and_namespace_for_dry_run(
-        list(map(parse_agent_identity, identities)),
-        list(map(parse_environment, environments)),
-        list(map(parse_namespace, namespaces)),
-        namespaces_to_avoid,
-    )
-    if deletion is None:
-        return Finding(
-            FindingState.FAILED,
-            "Protection is not verified: you cannot see any protected namespace to test it on.",
-            helm_test,
-        )
-    attempt = deletion.send_dry_run(cluster)
-    agent, where = deletion.agent, deletion.environment.meta.name
-    match attempt.outcome:
-        case AttemptOutcome.HELD:
-            message = f"Protection is in force: agent {agent} may not delete the namespace {deletion.namespace} (verified by a dry run)."
-            return Finding(FindingState.OK, message)
-        case AttemptOutcome.RECORDED:
-            message = f"NOT IN FORCE: the environment {where} is in Audit mode. An agent's deletion is recorded, but not denied."
-            return Finding(
-                FindingState.FAILED, message, f"set its mode to Enforce: {MANUAL}trying.md"
-            )
-        case AttemptOutcome.NOT_ALLOWED:
-            return Finding(
-                FindingState.FAILED,
-                f"Protection is not verified: you do not have permission to impersonate agent {agent}.",
-                helm_test,
-            )
-        case _:
-            registered = (
-                attempt.outcome is not AttemptOutcome.LET_THROUGH
-                or _has_webhook_configuration(cluster)
-            )
-            return Finding(
-                FindingState.FAILED,
-                attempt.describe_failure(
-                    agent,
-                    deletion.environment,
-                    has_webhook_configuration=registered,
-                    namespace=own_namespace,
-                ),
-            )
-
-
-def _has_webhook_configuration(cluster: KubectlClient) -> bool:
-    try:
-        cluster.run_json("get", "validatingwebhookconfigurations", "countersign")
-    except KubectlError as error:
-        return not error.is_not_found
-    return True
+def _drop_consequences(findings: Sequence[Finding], *, is_operator_down: bool) -> list[Finding]:
+    """Leaves out the warnings that have the remedy of a failure, and those that only wait for an
+    operator that does not run.
+    """
+    settled = {each.remedy for each in findings if each.state is FindingState.FAILED} - {""}
+    if is_operator_down:
+        settled.add(_RETRY_REMEDY)
+    return [
+        each
+        for each in findings
+        if each.state is not FindingState.CHECK or each.remedy not in settled
+    ]
 
 
 def _check_status_conditions(
@@ -351,7 +301,7 @@ def _check_status_conditions(
             audit = Finding(
                 FindingState.CHECK,
                 "It is in Audit mode, so changes that would require approval are recorded and allowed.",
-                f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md",
+                AUDIT_REMEDY,
             )
             messages.setdefault(audit, []).append(name)
     for finding, names in messages.items():
@@ -363,30 +313,36 @@ def _check_status_conditions(
 
 
 def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
-    """Reports direct bypasses as warnings.
+    """Reports direct bypasses as warnings, one for all that RBAC grants to the same agents.
 
     Indirect ones are normal: even the chart's own role for agents has some.
     """
-    direct: dict[tuple[str, str], list[str]] = {}
+    direct: dict[tuple[ReportedBypass, ...], list[str]] = {}
     # A dict serves as an ordered set, so that the most severe bypasses stay first
     indirect: dict[str, None] = {}
     for identity in identities:
+        granted = []
         for bypass in identity.bypasses:
             if bypass.name in _INDIRECT_BYPASSES:
                 indirect[bypass.name] = None
+            elif bypass.is_granted_by_rbac:
+                granted.append(bypass)
             else:
-                direct.setdefault((bypass.description, bypass.remedy), []).append(identity.name)
-    for (message, remedy), names in direct.items():
+                direct.setdefault((bypass,), []).append(identity.name)
+        if granted:
+            direct.setdefault(tuple(granted), []).append(identity.name)
+    for (worst, *others), names in direct.items():
         yield Finding(
             FindingState.CHECK,
-            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {message}",
-            remedy,
+            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {worst.description}",
+            _SEVERAL_BYPASSES_REMEDY if others else worst.remedy,
+            tuple(each.description for each in others),
             bypass=True,
         )
     held_conditions = [identity.conditions.current.get("Held") for identity in identities]
     if held_conditions and all(each and each.status == "True" for each in held_conditions):
         more = (
-            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#bypasses)."
+            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#direct-and-indirect-bypasses)."
             if indirect
             else ""
         )
@@ -403,5 +359,5 @@ def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[F
     yield from warn_of_privileged_gitops_accounts(of_tools)
     if privileged_accounts := tuple(each for each in descriptions if each not in of_tools):
         message = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
-        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#a-stronger-account"
+        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#privileged-serviceaccounts"
         yield Finding(FindingState.CHECK, message, remedy, privileged_accounts)

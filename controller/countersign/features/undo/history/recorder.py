@@ -266,6 +266,9 @@ class HistoryRecorder:
             is_cascade = is_controller or draft.entry.terminating
             if reviewers_expect_restore or (is_cascade and not failure.is_permanent):
                 raise StoreUnwritableError(str(failure))
+            # An uninstallation removes our permissions first, and then the rest of the chart.
+            if not is_aside and _is_person_deleting_the_chart(request, snapshot):
+                return ""
         if lost and is_aside_update:
             raise CannotDecideError(lost)
         return lost
@@ -285,6 +288,13 @@ def _is_put_aside(request: Request, snapshot: Snapshot) -> bool:
     labels = get_string_map(request.object or request.old_object, "metadata", "labels")
     return LABEL_ASIDE in labels and isinstance(
         snapshot.directory.identify_user(request.user), Human
+    )
+
+
+def _is_person_deleting_the_chart(request: Request, snapshot: Snapshot) -> bool:
+    labels = get_string_map(request.old_object, "metadata", "labels")
+    return labels.get("app.kubernetes.io/part-of") == "countersign" and not isinstance(
+        snapshot.directory.identify_user(request.user), Agent
     )
 
 
