@@ -11,7 +11,6 @@ from countersign.api.names import (
     ANNOTATION_LOG,
     ANNOTATION_REASON,
     GROUP,
-    LABEL_AGENT,
     LABEL_PROTECTED,
 )
 from countersign.api.types import GroupResource
@@ -255,7 +254,7 @@ class TestProtectedMetadata:
         assert collect_denials(older, SimulatedRequest(ALICE, "CREATE", "namespaces", object=own))
 
 
-REQUEST_SPEC = {"requester": {"username": KIRO}}
+REQUEST_SPEC = {"requester": {"username": KIRO, "agents": ["kiro"]}}
 
 
 def build_change_request(labels=None, annotations=None, **metadata):
@@ -316,9 +315,7 @@ class TestRecords:
 
     @pytest.mark.parametrize("reason", ["because", "", None, "x" * 500])
     def test_requester_may_annotate_a_change_request_with_a_reason(self, reason):
-        new = build_change_request(
-            {LABEL_AGENT: "kiro"}, {} if reason is None else {ANNOTATION_REASON: reason}
-        )
+        new = build_change_request({}, {} if reason is None else {ANNOTATION_REASON: reason})
         ask = SimulatedRequest(
             KIRO,
             "UPDATE",

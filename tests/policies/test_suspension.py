@@ -100,15 +100,23 @@ def test_suspension_is_enforced_unless_the_operator_definitely_lost_its_policy_p
 @pytest.mark.parametrize(
     ("namespace", "spec", "metadata", "allowed"),
     [
-        ("shop", {"renewTime": "later"}, {}, True),
-        ("kube-node-lease", {"renewTime": "later"}, {}, False),
+        ("shop", {"renewTime": "2026-11-22T12:00:02.000000Z"}, {}, True),
+        ("shop", {"renewTime": "2026-11-22T11:00:00.000000Z"}, {}, False),
+        ("shop", {"preferredHolder": "thief"}, {}, False),
+        ("shop", {}, {"annotations": {"note": "by the agent"}}, False),
+        ("shop", {}, {"managedFields": [{"fieldsV1": {"x" * 20_000: {}}}]}, False),
+        ("kube-node-lease", {"renewTime": "2026-11-22T12:00:02.000000Z"}, {}, False),
         ("shop", {"holderIdentity": "thief"}, {}, False),
         ("shop", {"leaseDurationSeconds": 1}, {}, False),
         ("shop", {}, {"ownerReferences": [{"uid": "gone"}]}, False),
     ],
 )
 def test_suspended_agent_may_only_renew_a_lease(namespace, spec, metadata, allowed):
-    held = {"holderIdentity": "kiro-0", "leaseDurationSeconds": 15}
+    held = {
+        "holderIdentity": "kiro-0",
+        "leaseDurationSeconds": 15,
+        "renewTime": "2026-11-22T12:00:00.000000Z",
+    }
     new, old = build_object("leader", held | spec, **metadata), build_object("leader", held)
     ask = SimulatedRequest(KIRO, "UPDATE", "leases", new, old, "coordination.k8s.io", namespace)
     assert (

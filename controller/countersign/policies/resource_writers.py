@@ -5,6 +5,7 @@ Only a human with the verb `break-glass` may use it. Cluster administrators have
 of environments do not. The webhook checks the rest (decision/emergency.py).
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.names import (
@@ -14,17 +15,22 @@ from countersign.api.names import (
     ANNOTATION_WITHDRAWN,
     DEFAULT_ENVIRONMENT,
     GROUP,
-    LABEL_AGENT,
 )
 from countersign.api.sentences import OPERATOR_OWNS_STATUS
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
 from countersign.policies.matching import USERNAME, build_is_human_cel
+from countersign.policies.narrow_updates import (
+    MAX_MANAGED_FIELDS,
+    build_managed_fields_bounded_cel,
+    build_unchanged_cel,
+)
 from countersign.policies.objects import (
     OWN_KINDS,
     RECORDS,
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
+    build_is_agent_cel_variables,
     build_match_constraints,
     build_operation_in_cel,
     build_resource_in_cel,
@@ -33,6 +39,7 @@ from countersign.policies.objects import (
     build_validation,
     build_variable,
 )
+from countersign.policies.shards import AgentShard
 from countersign.policies.suspension_access import (
     ONLY_ADDS_SUSPENSION,
     SUSPENSION_IMMUTABLE_VALIDATION,
@@ -41,10 +48,11 @@ from countersign.policies.suspension_access import (
 NAME: Final = "countersign-records"
 VERB: Final = "break-glass"
 _REASON_LENGTH: Final = 500
+_MANAGED_FIELDS_PER_WRITE: Final = 4_096
 
 
 def build_request_and_approval_write_policies(
-    cluster_config: ClusterConfig,
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
     statuses = [f"{kind}/status" for kind in sorted([*OWN_KINDS, *RECORDS])]
     by_operator, by_webhook = (
@@ -63,12 +71,7 @@ def build_request_and_approval_write_policies(
             ResourceRule(GROUP, ["protectedenvironments", *statuses], ["CREATE", "UPDATE"]),
         ),
         "variables": [
-            build_variable(
-                "oldLabels", "oldObject == null ? {} : oldObject.metadata.?labels.orValue({})"
-            ),
-            build_variable(
-                "newLabels", "object == null ? {} : object.metadata.?labels.orValue({})"
-            ),
+            *build_is_agent_cel_variables(agent_shards),
             build_variable(
                 "oldNotes", "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"
             ),
@@ -163,16 +166,20 @@ def _build_lockdown_preserved_cel() -> str:
 
 def _build_spec_and_metadata_unchanged_cel() -> str:
     """CEL: whether the spec and the metadata are unchanged, apart from the annotation named by the
-    variable `free` and the label that we put on agents' writes.
+    variable `free` and its record in `managedFields`.
+
+    The reason may change any number of times, so it has a fixed limit. That limit must not block a
+    withdrawal, which happens at most twice, or the webhook.
     """
+    reason = quote_string(ANNOTATION_REASON)
     return join_with_and(
         "object.?spec == oldObject.?spec",
-        "object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([])",
-        "object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])",
-        build_maps_equal_except_cel(
-            "variables.oldLabels", "variables.newLabels", quote_string(LABEL_AGENT)
-        ),
+        build_unchanged_cel("metadata", "annotations", "managedFields"),
         build_maps_equal_except_cel("variables.oldNotes", "variables.newNotes", "variables.free"),
+        build_managed_fields_bounded_cel(
+            max_size=f"variables.free == {reason} ? {MAX_MANAGED_FIELDS} : 0",
+            max_growth=f'variables.free in ["", {reason}] ? 0 : {_MANAGED_FIELDS_PER_WRITE}',
+        ),
     )
 
 
@@ -184,10 +191,19 @@ def build_maps_equal_except_cel(old: str, new: str, except_key: str) -> str:
 
 
 def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
-    """CEL: the one annotation of a ChangeRequest that this update may change, or ""."""
+    """CEL: the one annotation of a ChangeRequest that this update may change, or "".
+
+    An agent may have a person's username, but never acts as that person.
+    """
     reason, withdrawn = quote_string(ANNOTATION_REASON), quote_string(ANNOTATION_WITHDRAWN)
-    asked = f"oldObject.?spec.requester.username == optional.of({USERNAME})"
-    is_sponsor = f'{USERNAME} in variables.oldNotes[?{quote_string(ANNOTATION_SPONSORS)}].orValue("").split("\\n")'
+    asked = join_with_and(
+        f"oldObject.?spec.requester.username == optional.of({USERNAME})",
+        "oldObject.?spec.requester.agents.orValue([]).size() > 0 || !variables.agent",
+    )
+    is_sponsor = join_with_and(
+        f'{USERNAME} in variables.oldNotes[?{quote_string(ANNOTATION_SPONSORS)}].orValue("").split("\\n")',
+        "!variables.agent",
+    )
     withdraws = join_with_and(
         f"variables.newNotes[?{withdrawn}] == optional.of({USERNAME})",
         join_with_or(

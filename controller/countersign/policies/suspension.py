@@ -21,6 +21,11 @@ from countersign.kube.cel import (
 from countersign.kube.document import Json
 from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.policies.matching import build_object_name_cel
+from countersign.policies.narrow_updates import (
+    MAX_MANAGED_FIELDS,
+    build_managed_fields_bounded_cel,
+    build_unchanged_cel,
+)
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -138,21 +143,24 @@ def _build_operator_can_delete_policy_cel(cluster_config: ClusterConfig) -> str:
     return join_with_or(f"{check}.allowed()", f"{check}.errored()")
 
 
+def _build_renew_time_cel(lease: str) -> str:
+    return f'timestamp({lease}.?spec.renewTime.orValue("1970-01-01T00:00:00Z"))'
+
+
 def _build_lease_renewal_cel() -> str:
     """CEL: whether the request only renews a Lease, as leader election does.
 
     A suspended agent may still do that, since one that loses its Lease would keep restarting. It
-    must not take or end the Lease of a controller or a node.
+    must not take or end the Lease of a controller or a node. Nothing says whose a Lease is, so the
+    agent may only move `renewTime` forward.
     """
-    same = ("spec.holderIdentity", "spec.leaseDurationSeconds")
     return join_with_and(
         'request.resource.group == "coordination.k8s.io"',
         build_resource_in_cel(["leases"]),
         build_operation_in_cel("UPDATE"),
         'request.namespace != "kube-node-lease"',
-        *(f"object.?{field} == oldObject.?{field}" for field in same),
-        *(
-            f"object.metadata.?{field} == oldObject.metadata.?{field}"
-            for field in ("ownerReferences", "finalizers")
-        ),
+        build_unchanged_cel("spec", "renewTime"),
+        build_unchanged_cel("metadata", "managedFields"),
+        build_managed_fields_bounded_cel(str(MAX_MANAGED_FIELDS)),
+        f"{_build_renew_time_cel('object')} >= {_build_renew_time_cel('oldObject')}",
     )

@@ -1,0 +1,49 @@
+"""CEL for updates that may change one thing only, such as an annotation of a ChangeRequest.
+
+It names the exceptions, so that every other field is covered, also one that Kubernetes adds later.
+`managedFields` cannot be compared, since the API server rewrites it. But a client may write
+anything into it, so its size is limited.
+"""
+
+from typing import Final
+
+from countersign.kube.cel import join_with_and, quote_string_list
+
+MAX_MANAGED_FIELDS: Final = 16_384
+"""In characters."""
+_MAX_DEPTH: Final = 4
+_NEW: Final = "object.metadata.?managedFields.orValue([])"
+_OLD: Final = "oldObject.metadata.?managedFields.orValue([])"
+
+
+def build_unchanged_cel(field: str, *except_keys: str) -> str:
+    """CEL: whether the update leaves `metadata` or `spec` unchanged, apart from these keys."""
+    old = f"oldObject.?{field}.orValue({{}})"
+    new = f"object.?{field}.orValue({{}})"
+    is_free = f"key in {quote_string_list(except_keys)}"
+    return join_with_and(
+        f"{new}.all(key, {is_free} || {old}[?key] == {new}[?key])",
+        f"{old}.all(key, {is_free} || key in {new})",
+    )
+
+
+def build_managed_fields_bounded_cel(max_size: str, max_growth: str = "0") -> str:
+    """CEL: whether `managedFields` has at most `max_size` characters after the update, or has grown
+    by at most `max_growth`. Both arguments are CEL.
+
+    The depth is checked first, because the time to measure the size grows with it.
+    """
+    is_shallow = _build_max_depth_cel("entry.?fieldsV1.orValue({})", _MAX_DEPTH)
+    old = f'"%s".format([{_OLD}]).size()'
+    new = f'"%s".format([{_NEW}]).size()'
+    return join_with_and(
+        f"{_NEW}.all(entry, entry in {_OLD} || {is_shallow})",
+        f"{new} <= ({max_size}) || {new} <= {old} + ({max_growth})",
+    )
+
+
+def _build_max_depth_cel(tree: str, depth: int) -> str:
+    if depth == 0:
+        return f"{tree}.size() == 0"
+    key = f"key{depth}"
+    return f"{tree}.all({key}, {_build_max_depth_cel(f'{tree}[{key}]', depth - 1)})"
