@@ -76,7 +76,7 @@ def build_admission_objects(
         *build_policy_write_throttle(cluster_config, identities),
         *build_label_policies(cluster_config, shards, identities, ordered),
         *build_policies_restricting_agents(cluster_config, shards),
-        *build_request_and_approval_write_policies(cluster_config),
+        *build_request_and_approval_write_policies(cluster_config, shards),
         *build_suspension_policies(cluster_config, identities),
         *build_lost_protection_warning_policies(
             cluster_config, ordered, reviewers, agents=bool(shards)
