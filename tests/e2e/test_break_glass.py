@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.controlplane import waiting
+from tests.controlplane import people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, environment, unique_name
 from tests.demo.person import ShellUser
@@ -148,3 +148,35 @@ def test_break_glass_role_permits_every_documented_step(cluster, short, tmp_path
     finally:
         cluster.api.patch(DEFAULT, {"spec": {"glass": None}})
         cluster.remove(path("reviewers", new))
+
+
+@pytest.mark.nightly(reason="turns all people into agents")
+@pytest.mark.parametrize("protect_from", ["Agents", "People"])
+def test_administrator_who_was_registered_as_an_agent_has_a_way_out(
+    cluster, short, tmp_path, protect_from
+):
+    """An administrator writes the AgentIdentity, with `sponsorFrom`, so it is accepted."""
+    blocks = re.findall(r"```sh\n(.*?)```", load_page("docs/breaking-glass.md").text, re.DOTALL)
+    [delete, with_glass] = [each for each in blocks if "agentidentities" in each]
+    commands = delete if protect_from == "Agents" else with_glass
+    alice = ShellUser.at(cluster.paths, "alice", tmp_path)
+    subjects = [{"kind": "User", "name": f"{each.name}@*"} for each in people.HUMANS]
+    everybody = people.identity("oops", subjects)
+    everybody["spec"]["sponsorFrom"] = "Username"
+    url = path("agentidentities", "oops")
+    with cluster.protected(protect_from=protect_from):
+        cluster.api.create(path("agentidentities"), everybody)
+        waiting.until(
+            lambda: "Agents may not" in cluster.delete("alice", url, dry_run=True).message,
+            "Alice was to count as an agent",
+        )
+        if protect_from == "People":
+            assert "WAITING FOR HUMAN SIGNATURES" in alice.run(delete).text
+        ran = alice.run("set -e\n" + commands.replace("+6 minutes", "+8 seconds"))
+        assert ran.code == 0, ran.text
+        assert not cluster.api.exists(url)
+        assert "glass" not in cluster.api.get(DEFAULT)["spec"]
+        waiting.until(
+            lambda: cluster.patch("alice", DEFAULT, {"spec": {"glass": None}}, dry_run=True).ok,
+            "Alice was to count as a person again",
+        )

@@ -36,6 +36,7 @@ from countersign.decision.identify import (
     matches_username_pattern,
     subject_matches_user,
 )
+from countersign.decision.lockout import People, find_lockouts, has_distinguishing_extra
 from countersign.decision.lookalike import describe_confusable_name, describe_invisible_characters
 from countersign.decision.passkeys import WebUiConfig, validate_new_passkey
 from countersign.decision.request import UserInfo
@@ -46,11 +47,6 @@ _OWN_SERVICE_ACCOUNTS: Final = ("countersign-webhook", "countersign-operator", "
 _SERVICE_ACCOUNTS_GROUP_PREFIX: Final = "system:serviceaccounts:"
 _KUBE_SYSTEM: Final = "kube-system"
 _PODS: Final = GroupResource("", "pods")
-_API_SERVER_EXTRA_PREFIX: Final = (
-    # The API server adds extra values with this prefix, such as credential-id and pod-name, for
-    # ServiceAccounts and certificates.
-    "authentication.kubernetes.io/"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,15 +56,22 @@ class ValidationFindings:
 
 
 NO_FINDINGS: Final = ValidationFindings()
+_NOBODY: Final = People()
 
 
 def validate_agent_identity(
-    new_identity: AgentIdentity, cluster_state: Snapshot, *, our_namespace: str, by: UserInfo
+    new_identity: AgentIdentity,
+    cluster_state: Snapshot,
+    *,
+    our_namespace: str,
+    by: UserInfo,
+    bound: People = _NOBODY,
 ) -> ValidationFindings:
-    """`requester` is the user who writes the AgentIdentity."""
+    """`by` is the user who writes the AgentIdentity."""
     errors = [
         *_validate_subjects(new_identity, cluster_state, our_namespace),
         *_reject_identity_matching_its_author(new_identity, by),
+        *find_lockouts(new_identity, bound, by),
         *_find_invisible_character_errors(_list_subject_and_sponsor_names(new_identity)),
     ]
     if not new_identity.sponsors and not new_identity.sponsor_from_username:
@@ -342,10 +345,8 @@ def _has_agent_specific_group_or_extra(subject: Subject) -> bool:
 
     `system:` groups and the extra values that the API server adds do not count.
     """
-    return any(not group.startswith("system:") for group in subject.groups) or any(
-        not key.startswith(_API_SERVER_EXTRA_PREFIX) or not any(is_glob(value) for value in values)
-        for key, values in subject.extra.items()
-    )
+    has_group = any(not group.startswith("system:") for group in subject.groups)
+    return has_group or has_distinguishing_extra(subject)
 
 
 def _matches_countersign_service_account(subject: Subject, our_namespace: str) -> bool:
