@@ -4,6 +4,7 @@ import pytest
 
 from countersign.api.types import AgentIdentity, Cluster, Meta
 from countersign.decision.classify import classify_request
+from countersign.decision.lockout import People
 from countersign.decision.request import Operation
 from countersign.decision.snapshot import Snapshot
 from countersign.policies.shards import MAX_SHARD_NAMES, MAX_SHARDS
@@ -13,7 +14,7 @@ from tests.support.objects import HOUR, NOW, build_account_subject, build_user_i
 from tests.support.world import InMemoryCluster
 
 JUDGE = ChangeEvaluator(
-    SchemaResourceParsers(), DecisionSettings(cool_off=HOUR, own_namespace="countersign")
+    SchemaResourceParsers(), DecisionSettings(cool_off=HOUR, own_namespace="countersign"), People
 )
 PER_IDENTITY = 250
 FULL = MAX_SHARD_NAMES * MAX_SHARDS // PER_IDENTITY

@@ -6,6 +6,7 @@ adapters for a cluster in memory.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from fastapi import FastAPI
 
@@ -17,6 +18,7 @@ from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, Clock
 from countersign.rbac.access_review import AccessReviewClient
 from countersign.rbac.cache import RbacCache
+from countersign.rbac.people import read_people
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
 from countersign.webhook.agent_rules import AgentRuleEvaluator
 from countersign.webhook.app import create_app
@@ -63,6 +65,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     dependencies = WebhookDependencies(
         state, adapters.live, clock, log, adapters.metrics, SchemaResourceParsers()
     )
+    rbac = RbacCache(adapters.watches)
     evaluator = ChangeEvaluator(
         dependencies.parsers,
         DecisionSettings(
@@ -71,6 +74,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
             profile=settings.profile,
             glass_ahead=settings.glass_ahead,
         ),
+        partial(read_people, rbac),
     )
     opening = ChangeRequestOpener(
         adapters.requests,
@@ -80,7 +84,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     )
     agent_rules = AgentRuleEvaluator(
         adapters.live,
-        LivePrivilegedAccounts(RbacCache(adapters.watches), AccessReviewClient(api)),
+        LivePrivilegedAccounts(rbac, AccessReviewClient(api)),
         clock,
         unkept=not settings.history_secrets,
         extra_triggers=settings.deletion_triggers,

@@ -2,7 +2,7 @@
 and again after a live read.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
@@ -52,6 +52,7 @@ from countersign.decision.decide import (
 )
 from countersign.decision.emergency import validate_break_glass
 from countersign.decision.identify import Actor, Agent
+from countersign.decision.lockout import People
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Reason
@@ -149,7 +150,13 @@ class _ConfigChange:
 
 
 class ChangeEvaluator:
-    def __init__(self, parsers: ResourceParsers, settings: DecisionSettings) -> None:
+    def __init__(
+        self,
+        parsers: ResourceParsers,
+        settings: DecisionSettings,
+        read_people: Callable[[], People],
+    ) -> None:
+        self._read_people = read_people
         self._parsers = parsers
         self._settings = settings
 
@@ -305,6 +312,7 @@ class ChangeEvaluator:
                         cluster_state,
                         our_namespace=self._settings.own_namespace,
                         by=user,
+                        bound=self._read_people(),
                     ),
                 )
             case Reviewer():
