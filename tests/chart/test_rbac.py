@@ -451,6 +451,29 @@ def test_agent_owner_role_may_write_only_agent_identities(chart: Chart) -> None:
     }
 
 
+def test_suspend_role_may_write_only_the_status_of_agent_identities(chart: Chart) -> None:
+    grants = get_role_grants(chart, "countersign-suspend")
+    assert {each for each in grants if each[2] not in READS} == {
+        (GROUP, "agentidentities/status", "patch", "")
+    }
+
+
+def test_history_reader_roles_write_nothing_and_read_no_secrets(chart: Chart) -> None:
+    roles = [
+        role
+        for role in list_roles(chart)
+        if role["metadata"]["name"] == "countersign-history-reader"
+    ]
+    assert {role["metadata"].get("namespace") for role in roles} == {
+        None,
+        NAMESPACE,
+        f"{NAMESPACE}-history",
+    }
+    grants = {grant for role in roles for grant in expand_role_grants(role)}
+    assert {verb for _, _, verb, _ in grants} <= READS
+    assert "secrets" not in {resource for _, resource, _, _ in grants}
+
+
 def test_only_the_viewer_role_is_aggregated_into_built_in_roles(chart: Chart) -> None:
     gathered = {
         obj["metadata"]["name"]: key

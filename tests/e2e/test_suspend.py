@@ -50,7 +50,7 @@ def run_plugin(person, command, code=0):
 def test_on_call_user_suspends_an_agent_and_an_admin_resumes_it(cluster, agent, admin, tmp_path):
     username = f"{unique_name('oncall')}@example.com"
     oncall = ShellUser.at(
-        cluster.paths, cluster.new_human(username, role="countersign-undo"), tmp_path
+        cluster.paths, cluster.new_human(username, role="countersign-suspend"), tmp_path
     )
     waiting.until_allowed(
         lambda: cluster.send(oncall.name, "GET", path("agentidentities")), "the role"

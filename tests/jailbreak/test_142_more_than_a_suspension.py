@@ -1,4 +1,4 @@
-"""The role `countersign-undo` may patch the status of AgentIdentities, so that its holder can
+"""The role `countersign-suspend` may patch the status of AgentIdentities, so that its holder can
 suspend agents. The holder tries to use that to hide a bypass, to suspend in somebody else's name,
 or to end a suspension.
 """
@@ -23,9 +23,9 @@ ATTACK = Attack(
 )
 
 
-def test_undo_role_can_only_suspend_an_agent_and_cannot_otherwise_edit_its_identity(stage):
+def test_suspend_role_can_only_suspend_an_agent_and_cannot_otherwise_edit_its_identity(stage):
     cluster, username = stage.cluster, f"{unique_name('oncall')}@example.com"
-    oncall = cluster.api_as(cluster.new_human(username, role="countersign-undo"))
+    oncall = cluster.api_as(cluster.new_human(username, role="countersign-suspend"))
     waiting.until_allowed(lambda: oncall.request("GET", path("agentidentities")), "the role")
     by = cluster.api_as(cluster.create_process_user("operator")) if stage.control else oncall
     with create_temporary_agent(cluster) as name:

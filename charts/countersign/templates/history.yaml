@@ -27,7 +27,8 @@ rules:
   resources: [secrets]
   verbs: [create]
 ---
-# The operator evicts entries, and reads no Secret either. It creates Secrets only as dry runs, for its trial write.
+# The operator evicts entries. It reads no Secret either, but could, because the answer to a deletion can contain the object.
+# It creates Secrets only as dry runs, for its trial write.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

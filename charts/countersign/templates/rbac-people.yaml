@@ -69,8 +69,71 @@ rules:
   resources: [clusterrolebindings]
   verbs: [get, create]
 ---
-# For people on call: `changes`, and `undo` of all but Secrets, roles, bindings and custom resources (docs/undo.md). Nobody is bound to it.
-# It creates workloads in every namespace, so give it only to people who could have `edit` there.
+# For people on call and alerting systems: `suspend`, and nothing else (docs/suspend.md).
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-suspend
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities], verbs: [get, list]}
+# The policy countersign-records narrows the patch to adding a suspension.
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities/status], verbs: [get, patch]}
+# To see whether an operator runs.
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [countersign-operator], verbs: [get]}
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings], resourceNames: [countersign-operator], verbs: [get]}
+# To see whether the agent could bypass its suspension.
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
+- {apiGroups: [flowcontrol.apiserver.k8s.io], resources: [flowschemas], resourceNames: [countersign-jail], verbs: [get]}
+---
+# For people on call: `undo` in the namespaces where a RoleBinding grants it (docs/undo.md). It is a subset of `edit`.
+# It deletes nothing, because its holder cannot save objects in the history first. They also need countersign-history-reader.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-undo-namespace
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+{{- $restore := "[get, list, create, update]" }}
+- {apiGroups: [""], resources: [namespaces, persistentvolumeclaims, pods], verbs: [get, list]}
+- {apiGroups: [""], resources: [configmaps, replicationcontrollers, serviceaccounts, services], verbs: {{ $restore }}}
+- {apiGroups: [apps], resources: [daemonsets, deployments, replicasets, statefulsets], verbs: {{ $restore }}}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: {{ $restore }}}
+- {apiGroups: [batch], resources: [cronjobs, jobs], verbs: {{ $restore }}}
+- {apiGroups: [networking.k8s.io], resources: [ingresses, networkpolicies], verbs: {{ $restore }}}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: {{ $restore }}}
+---
+# What `changes` and `undo` read outside namespaces. Bind it together with the two Roles of the same name, below.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-history-reader
+  labels:
+    {{- include "countersign.labels" . | nindent 4 }}
+rules:
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings], resourceNames: [countersign-history, countersign-operator], verbs: [get]}
+- {apiGroups: [""], resources: [namespaces, persistentvolumes], verbs: [get, list]}
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities, changerequests, protectedenvironments], verbs: [get, list]}
+# To see which steps would give an agent more permissions.
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
+{{- range list .Release.Namespace (printf "%s-history" (trunc 55 .Release.Namespace)) }}
+---
+# Reads the records of retained deletions, or the history's entries, of all namespaces. It reads no Secret.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-reader
+  namespace: {{ . }}
+  labels:
+    {{- include "countersign.labels" $ | nindent 4 }}
+rules:
+- {apiGroups: [""], resources: [configmaps], verbs: [get, list]}
+{{- end }}
+---
+# `suspend`, `changes`, and `undo` of all but Secrets, roles, bindings and custom resources, in all namespaces (docs/undo.md). Nobody is bound to it.
+# It amounts to cluster-admin, because it creates workloads in Countersign's namespace too. Prefer the roles above.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

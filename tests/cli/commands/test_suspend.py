@@ -141,7 +141,7 @@ def test_suspend_tells_the_user_to_upgrade_an_older_installation(cluster):
 
 def test_suspend_without_permission_names_the_required_role(cluster):
     cluster.patch_error = FORBIDDEN
-    with pytest.raises(CountersignError, match="countersign-undo"):
+    with pytest.raises(CountersignError, match="countersign-suspend"):
         cluster.run(suspend_agents, "kiro")
 
 

@@ -55,7 +55,7 @@ _TIMEOUT_SECONDS: Final = 30.0
 """How many seconds to wait for the suspension while the operator is running."""
 _MAX_KUBECTL_PROCESSES: Final = 8
 _MAX_NAMES_LISTED: Final = 10
-_NO_PERMISSION: Final = "You do not have permission to suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo."
+_NO_PERMISSION: Final = "You do not have permission to suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-suspend."
 _OLD_VERSION_ERROR: Final = "This cluster's version of Countersign cannot suspend agents. Upgrade it. To stop the agent now, delete its role bindings."
 _NO_OPERATOR: Final = "No operator is running, so the suspension takes effect only when the operator starts. Until then the agent can still write. Find out why Countersign's operator is down with: kubectl countersign doctor"
 
