@@ -21,6 +21,7 @@ from countersign.api.names import (
     ANNOTATION_UNUSED,
     GROUP,
     LABEL_KEPT,
+    MANUAL,
     RELEASED_PREFIX,
     UNDONE,
 )
@@ -232,7 +233,7 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
             ) from None
         if error.is_rbac_denial:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator, or somebody with the ClusterRole countersign-undo, to run: {get_program_name()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator for the roles in {MANUAL}undo.md#who-may-undo, or to run: {get_program_name()} {command}"
             ) from None
         raise
 
