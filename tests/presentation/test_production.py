@@ -7,7 +7,7 @@ import pytest
 
 from countersign.features.undo.history.label_writes import MAX_BODIES
 from countersign.presentation.batches import can_be_approved_in_batch
-from countersign.presentation.production import looks_like_production
+from countersign.presentation.production import find_signs_of_production, looks_like_production
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.severity import must_reviewer_type_target_name
 from countersign.presentation.warnings import list_warnings
@@ -139,8 +139,23 @@ def test_a_flood_of_updates_does_not_hide_a_change_of_labels():
         {**NAMESPACE, "before": "1s", "patch": {"metadata": {"annotations": {"n": str(number)}}}}
         for number in range(MAX_BODIES)
     ]
-    warnings, needs_name, _ = review(
+    warnings, needs_name, is_batched = review(
         labels=PRODUCTION, updates=[relabel(NAMESPACE, {"env": None}), *flood]
     )
     assert warnings[0].startswith("Labels not verified: Agent kiro updated it")
-    assert needs_name
+    assert (needs_name, is_batched) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("environment", "signs"),
+    [("prod-eu", [("ProtectedEnvironment", "prod-eu")]), ("non-prod", [])],
+)
+def test_environment_that_is_named_like_production_counts_as_production(environment, signs):
+    spec = {
+        "operation": "DELETE",
+        "target": {"resource": "namespaces", "name": "shop"},
+        "environments": ["default", environment],
+    }
+    view = parse_change_request_view({"spec": spec})
+    assert find_signs_of_production(view) == signs
+    assert can_be_approved_in_batch(view) == (not signs)

@@ -25,7 +25,7 @@ from countersign.presentation.facts import (
     format_requester,
     quote_requester_reason,
 )
-from countersign.presentation.production import find_signs_of_production
+from countersign.presentation.production import may_be_production
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.severity import get_usage_state
@@ -76,9 +76,9 @@ def can_be_approved_in_batch(change_request: RequestView) -> bool:
         and len(lines) == 1
         and not TRUNCATION_PATTERN.search(lines[0])
     )
-    return (
-        change_request.operation == "DELETE" or is_small_update
-    ) and not find_signs_of_production(change_request)
+    return (change_request.operation == "DELETE" or is_small_update) and not may_be_production(
+        change_request
+    )
 
 
 def group_into_batches(requests: Iterable[RequestView]) -> list[list[RequestView]]:

@@ -37,10 +37,16 @@ def select_user_labels(labels: Mapping[str, str]) -> dict[str, str]:
 
 
 def find_signs_of_production(change_request: RequestView) -> list[tuple[str, str]]:
-    """Why the target looks like production: each source, and the label if it is one."""
+    """Why the target looks like production: each source, and the label or environment if any."""
     if change_request.target.is_countersign_resource:
         return []
     return list(_list_signs_of_production(change_request))
+
+
+def may_be_production(change_request: RequestView) -> bool:
+    """Also true if an agent may have removed a label, and the history cannot say which."""
+    is_unverified = any(not change.key for change in change_request.review.label_changes)
+    return is_unverified or bool(find_signs_of_production(change_request))
 
 
 def _list_signs_of_production(change_request: RequestView) -> Iterator[tuple[str, str]]:
@@ -56,3 +62,5 @@ def _list_signs_of_production(change_request: RequestView) -> Iterator[tuple[str
         yield "its name", ""
     if looks_like_production(target.namespace):
         yield "the name of its namespace", ""
+    for environment in filter(looks_like_production, change_request.environments):
+        yield "ProtectedEnvironment", environment

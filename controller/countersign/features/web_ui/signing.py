@@ -24,7 +24,7 @@ from countersign.presentation.approvals import (
     explain_approval_denial,
     render_verified_text_to_sign,
 )
-from countersign.presentation.production import find_signs_of_production
+from countersign.presentation.production import may_be_production
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures.passkey import PasskeyAssertion
 from countersign.signatures.ssh_signature import build_sshsig_payload
@@ -82,9 +82,9 @@ def build_webauthn_challenge_for_verdict(
 def _check_requests_can_be_batched(change_requests: Sequence[JsonObject]) -> None:
     """Raises SigningError. The operator may have read a target's labels after the page was opened."""
     for request in map(parse_change_request_view, change_requests):
-        if find_signs_of_production(request):
+        if may_be_production(request):
             raise SigningError(
-                f"Nothing was approved: {request.target.full_name} looks like production, so it cannot be part of a batch. "
+                f"Nothing was approved: {request.target.full_name} looks like production or has unverified labels, so it cannot be part of a batch. "
                 "Deselect it, and review it separately."
             )
 
