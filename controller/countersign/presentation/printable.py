@@ -18,3 +18,10 @@ def sanitize_for_display(text: str) -> str:
         else "\N{REPLACEMENT CHARACTER}"
         for character in text
     )
+
+
+def sanitize_line(text: str) -> str:
+    """Also replace line feeds. Names of roles and bindings may contain them, and could otherwise
+    start a line that looks like our own output.
+    """
+    return sanitize_for_display(text).replace("\n", "\N{REPLACEMENT CHARACTER}")

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from countersign.presentation.printable import sanitize_line
+
 ANY: Final = "*"
 
 
@@ -31,7 +33,8 @@ class RoleRef:
     name: str
 
     def __str__(self) -> str:
-        return f"Role/{self.name}" if self.namespace else f"ClusterRole/{self.name}"
+        kind = "Role" if self.namespace else "ClusterRole"
+        return f"{kind}/{sanitize_line(self.name)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +53,7 @@ class Binding:
             if self.namespace
             else ("ClusterRoleBinding", "")
         )
-        return f"{kind}/{self.name}{where} ({self.role})"
+        return f"{kind}/{sanitize_line(self.name)}{where} ({self.role})"
 
 
 @dataclass(frozen=True, slots=True)

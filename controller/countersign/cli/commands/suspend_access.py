@@ -17,6 +17,7 @@ from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrentl
 from countersign.cli.terminal import Terminal, style_red, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.owner import OWNER_CLUSTER_ROLE
+from countersign.presentation.printable import sanitize_line
 from countersign.rbac.access_review import (
     PATH,
     build_subject_access_review,
@@ -221,4 +222,4 @@ def _format_delete_command(binding: Binding) -> str:
     )
     # An agent may have chosen a binding name that looks like a flag.
     dashes = ["--"] if binding.name.startswith("-") else []
-    return shlex.join(["kubectl", "delete", *where, *dashes, binding.name])
+    return shlex.join(["kubectl", "delete", *where, *dashes, sanitize_line(binding.name)])
