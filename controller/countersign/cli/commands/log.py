@@ -26,6 +26,7 @@ from countersign.decision_log.witnesses import (
     parse_external_log_checkpoints,
 )
 from countersign.kube.errors import CountersignError
+from countersign.presentation.printable import sanitize_line
 
 _MAX_ERRORS_SHOWN: Final = 20
 _PROGRESS_DELAY_SECONDS: Final = 2.0
@@ -66,7 +67,7 @@ def show_command(arguments: Sequence[str]) -> int:
         for record in read_records(
             log_lines, options.since, on_unreadable=warn_of_unreadable_lines
         ):
-            terminal.print_line(format_record(record))
+            terminal.print_line(sanitize_line(format_record(record)))
 
     try:
         read_log(options.file, print_records, quiet=sys.stdout.isatty())

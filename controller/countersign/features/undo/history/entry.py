@@ -25,6 +25,7 @@ from countersign.kube.document import (
     render_canonical_json,
 )
 from countersign.kube.times import render_time_microseconds
+from countersign.presentation.printable import sanitize_line
 
 FORMAT: Final = "1"
 """The format version, stored in the label LABEL_HISTORY. Readers skip entries of other versions,
@@ -79,7 +80,7 @@ class ObjectLocation(NamedTuple):
 
     @property
     def display_name(self) -> str:
-        return f"{self.qualified_resource} {self.namespaced_name}"
+        return sanitize_line(f"{self.qualified_resource} {self.namespaced_name}")
 
     @property
     def effective_namespace(self) -> str:
