@@ -706,8 +706,72 @@ rules:
   resources: [clusterrolebindings]
   verbs: [get, create]
 ---
-# For people on call: `changes`, and `undo` of all but Secrets, roles, bindings and custom resources (docs/undo.md). Nobody is bound to it.
-# It creates workloads in every namespace, so give it only to people who could have `edit` there.
+# For people on call and alerting systems: `suspend`, and nothing else (docs/suspend.md).
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-suspend
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities], verbs: [get, list]}
+# The policy countersign-records narrows the patch to adding a suspension.
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities/status], verbs: [get, patch]}
+# To see whether an operator runs.
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [countersign-operator], verbs: [get]}
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings], resourceNames: [countersign-operator], verbs: [get]}
+# To see whether the agent could bypass its suspension.
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
+- {apiGroups: [flowcontrol.apiserver.k8s.io], resources: [flowschemas], resourceNames: [countersign-jail], verbs: [get]}
+---
+# For people on call: `undo` in the namespaces where a RoleBinding grants it (docs/undo.md). It is a subset of `edit`.
+# It deletes nothing, because its holder cannot save objects in the history first. They also need countersign-history-reader.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-undo-namespace
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- {apiGroups: [""], resources: [namespaces, persistentvolumeclaims, pods], verbs: [get, list]}
+- {apiGroups: [""], resources: [configmaps, replicationcontrollers, serviceaccounts, services], verbs: [get, list, create, update]}
+- {apiGroups: [apps], resources: [daemonsets, deployments, replicasets, statefulsets], verbs: [get, list, create, update]}
+- {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [get, list, create, update]}
+- {apiGroups: [batch], resources: [cronjobs, jobs], verbs: [get, list, create, update]}
+- {apiGroups: [networking.k8s.io], resources: [ingresses, networkpolicies], verbs: [get, list, create, update]}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, create, update]}
+---
+# What `changes` and `undo` read outside namespaces. Bind it together with the two Roles of the same name, below.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: countersign-history-reader
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings], resourceNames: [countersign-history, countersign-operator], verbs: [get]}
+- {apiGroups: [""], resources: [namespaces, persistentvolumes], verbs: [get, list]}
+- {apiGroups: [kube-countersign.dev], resources: [agentidentities, changerequests, protectedenvironments], verbs: [get, list]}
+# To see which steps would give an agent more permissions.
+- {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
+---
+# `suspend`, `changes`, and `undo` of all but Secrets, roles, bindings and custom resources, in all namespaces (docs/undo.md). Nobody is bound to it.
+# It amounts to cluster-admin, because it creates workloads in Countersign's namespace too. Prefer the roles above.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1025,7 +1089,8 @@ rules:
   resources: [secrets]
   verbs: [create]
 ---
-# The operator evicts entries, and reads no Secret either. It creates Secrets only as dry runs, for its trial write.
+# The operator evicts entries. It reads no Secret either, but could, because the answer to a deletion can contain the object.
+# It creates Secrets only as dry runs, for its trial write.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1097,6 +1162,38 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch, delete]
+---
+# Reads the records of retained deletions, or the history's entries, of all namespaces. It reads no Secret.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-reader
+  namespace: countersign
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- {apiGroups: [""], resources: [configmaps], verbs: [get, list]}
+---
+# Reads the records of retained deletions, or the history's entries, of all namespaces. It reads no Secret.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: countersign-history-reader
+  namespace: countersign-history
+  labels:
+    app.kubernetes.io/name: countersign
+    app.kubernetes.io/part-of: countersign
+    app.kubernetes.io/instance: countersign
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    helm.sh/chart: countersign-0.1.0
+rules:
+- {apiGroups: [""], resources: [configmaps], verbs: [get, list]}
 ---
 # Its certificate, and no other Secret.
 apiVersion: rbac.authorization.k8s.io/v1
