@@ -11,7 +11,13 @@ from countersign.api.types import GroupResource, OwnedWorkload, Target
 from countersign.cache.owners import OwnerResolver
 from countersign.decision.own_work import get_creator
 from countersign.kube.api import Api
-from countersign.kube.document import JsonObject, get_name, get_namespace, get_string, get_string_map
+from countersign.kube.document import (
+    JsonObject,
+    get_name,
+    get_namespace,
+    get_string,
+    get_string_map,
+)
 from countersign.kube.errors import CannotDecideError
 
 ReadTarget: TypeAlias = Callable[[Target], Awaitable[JsonObject | None]]

@@ -266,8 +266,8 @@ class ImpactAnalyzer:
         except CountersignError as error:
             _log.warning("reading the label history of %s failed: %s", target.name, error)
             return found
-        for each in updates:
-            found |= describe_last_writer(target, live_object or {}, each.last_agents)
+        for update in updates:
+            found |= describe_last_writer(target, live_object or {}, update.last_agents)
         writes = [write for each in updates for write in each.labels]
         return {**found, "labelChanges": describe_label_changes(writes, live_object, namespace)}
 

@@ -38,7 +38,9 @@ class CreationLookup:
         if request.kind in CREATOR_TRACKED_KINDS:
             labels = get_string_map(request.old_object, "metadata", "labels")
             annotations = get_string_map(request.old_object, "metadata", "annotations")
-            target = Target(request.group, "", request.resource, request.target_name, request.namespace)
+            target = Target(
+                request.group, "", request.resource, request.target_name, request.namespace
+            )
             if get_creator(target, labels, annotations) == request.user.username:
                 return True
         return await self.has_created(request.user.username, request.target_uid)
