@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
+from itertools import product
 from pathlib import Path
 
 from countersign.features.undo.history.entry import parse_history_entry
@@ -16,6 +17,7 @@ from countersign.features.undo.history.eviction import (
     choose_eviction_pool,
     compute_entry_storage_cost,
 )
+from countersign.features.undo.history.shares import measure_shares, select_first_copies
 from tests.bench.measuring import BenchError
 from tests.controlplane import waiting
 from tests.controlplane.api import path
@@ -28,18 +30,26 @@ AGENTS = 40
 
 
 def latency(cluster):
-    """Compares the latency of the same writes by an agent and by a human, sent alternately."""
+    """Compares the latency of the same writes by an agent and by a human, sent alternately.
+
+    The agent waits for the copy only if it overwrites or deletes what somebody else has created.
+    """
     name, taken = cluster.namespace("bench"), defaultdict(list)
-    for _ in range(150):
-        for kind in ("ConfigMap", "Secret"):
-            for user in ("alice", "kiro"):
-                url = path(f"{kind.lower()}s", namespace=name)
-                cluster.api.create(url, manifest(kind, user, data={"key": "AAAA"}))
-                for verb, body in (("patch", {"data": {"key": "BBBB"}}), ("delete", None)):
-                    began = time.perf_counter()
-                    getattr(cluster.api_as(user), verb)(f"{url}/{user}", body)
-                    taken[f"{verb} {kind}", user].append(1000 * (time.perf_counter() - began))
-                    time.sleep(0.02)  # Wait for the history write that follows the response.
+    writes = {
+        "label": ("patch", {"metadata": {"labels": {"key": "value"}}}),
+        "overwrite": ("patch", {"data": {"key": "BBBB"}}),
+        "delete": ("delete", None),
+    }
+    cases = product(("ConfigMap", "Secret"), ("another's", "own"), ("alice", "kiro"))
+    for kind, whose, user in list(cases) * 100:
+        url = path(f"{kind.lower()}s", namespace=name)
+        creator = cluster.api_as(user) if whose == "own" else cluster.api
+        creator.create(url, manifest(kind, user, data={"key": "AAAA"}))
+        for what, (verb, body) in writes.items():
+            time.sleep(0.02)  # Wait for the history write that follows the last response.
+            began = time.perf_counter()
+            getattr(cluster.api_as(user), verb)(f"{url}/{user}", body)
+            taken[f"{what} {whose} {kind}", user].append(1000 * (time.perf_counter() - began))
     for what in dict.fromkeys(what for what, _ in taken):
         person, agent = (statistics.median(taken[what, user]) for user in ("alice", "kiro"))
         print(f"{what}: a person {person:.1f} ms, an agent {agent - person:+.1f} ms")
@@ -117,7 +127,8 @@ def day(cluster):
         path("configmaps", namespace="countersign-history"),
         labelSelector=f"kube-countersign.dev/namespace={name}",
     )
-    for entry in filter(None, map(parse_history_entry, found)):
+    entries = list(filter(None, map(parse_history_entry, found)))
+    for entry in entries:
         sizes[
             choose_eviction_pool(entry, "")
             + (" of Helm's releases" if entry.place.name == "release" else "")
@@ -126,6 +137,13 @@ def day(cluster):
         f"times {AGENTS}: {AGENTS * len(found)} entries;",
         ", ".join(f"{pool} {AGENTS * size / 2**20:.1f} MiB" for pool, size in sizes.items()),
     )
+    week = [
+        entry._replace(agents=(f"agent-{number}",))
+        for entry in select_first_copies(entries) * 7
+        for number in range(AGENTS)
+    ]
+    fullest = max(measure_shares(week, 128 * 2**20).values(), default=0)
+    print(f"a week of {AGENTS} agents: {len(week)} first copies, {fullest:.0%} of each share")
 
 
 def namespace(cluster):
