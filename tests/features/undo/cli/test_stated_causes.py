@@ -103,6 +103,7 @@ def test_missing_copy_may_never_have_been_stored(shop, capsys):
     name = shop.delete(shop.create(build("Secret", "db")))
     del shop.objects["secrets", STORE, name]
     assert "discarded, or never stored" in shop.changes()
+    assert (shop.undo(), "discarded, or never stored" in shop.shown) == (1, True)
     assert read_states(shop, capsys) == [("NotRecorded", "no: its old contents were discarded")]
 
 

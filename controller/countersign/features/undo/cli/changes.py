@@ -15,7 +15,6 @@ from countersign.cli.terminal import Terminal, style_bold, style_green, style_re
 from countersign.features.undo.cli.history_health import read_history_write_error
 from countersign.features.undo.cli.history_reader import (
     ADMINISTRATOR_HINT,
-    NEVER_STORED_HINT,
     HistoryFilter,
     HistoryStore,
     add_history_filter_flags,
@@ -140,7 +139,7 @@ def show_changes(
         listed_changes = [_render_change(each, state) for each, state in assessed]
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
-    rows = [(each, _SHOWN_VERDICTS[state].format(lost=each.entry.lost)) for each, state in assessed]
+    rows = [(each, _SHOWN_VERDICTS[state].format(lost=each.why_lost)) for each, state in assessed]
     if not store.is_on:
         terminal.print_line(
             style_yellow(
@@ -187,7 +186,7 @@ def show_changes(
 
 
 def _render_change(change: RecordedChange, state: UndoState) -> Json:
-    lost = change.entry.lost.removesuffix(ADMINISTRATOR_HINT).removesuffix(NEVER_STORED_HINT)
+    lost = change.entry.lost.removesuffix(ADMINISTRATOR_HINT)
     return {
         "name": change.entry.name,
         **change.entry.render_header_annotation(),

@@ -25,7 +25,7 @@ from countersign.features.undo.history.entry import (
     decompress_body,
     parse_history_entry,
 )
-from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.evidence import DISCARDED, RecordedChange
 from countersign.features.undo.history.validation import is_valid_body, is_valid_header
 from countersign.kube.document import (
     JsonObject,
@@ -68,8 +68,6 @@ _KIND_SHORT_NAMES: Final = {
 }
 ADMINISTRATOR_HINT: Final = ", but a cluster administrator can"
 """Follows "you may not read …" in messages for people. `-o json` leaves it out."""
-NEVER_STORED_HINT: Final = ", or never stored"
-"""Follows "its old contents were discarded". `-o json` leaves it out."""
 _MAX_NAMES_PER_SELECTOR: Final = 200  # The maximum number of names in one label selector
 _MAX_LISTED: Final = 5
 
@@ -346,7 +344,7 @@ class HistoryStore:
         why.
         """
         sealed = [each.name for each in history_entries if each.sealed]
-        why = f"its old contents were discarded{NEVER_STORED_HINT}"
+        why = DISCARDED
         try:
             for start in range(0, len(sealed), _MAX_NAMES_PER_SELECTOR):
                 for each in list_all_pages(

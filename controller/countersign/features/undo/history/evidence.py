@@ -8,7 +8,7 @@ states show which.
 from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from itertools import groupby
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.fields import (
@@ -18,6 +18,9 @@ from countersign.features.undo.history.fields import (
     select_client_written_fields,
 )
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
+
+DISCARDED: Final = "its old contents were discarded"
+"""`lost` of an entry whose body is missing. Scripts compare these words."""
 
 
 class RecordedChange(NamedTuple):
@@ -36,6 +39,13 @@ class RecordedChange(NamedTuple):
     open_fields: Sequence[str] = ()
     proven: bool = True
     is_from_operator: bool = False
+
+    @property
+    def why_lost(self) -> str:
+        """`entry.lost` for people. A body is also missing if its write failed."""
+        if self.entry.lost == DISCARDED:
+            return f"{DISCARDED}, or never stored"
+        return self.entry.lost
 
     @property
     def is_fully_undone(self) -> bool:

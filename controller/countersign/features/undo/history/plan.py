@@ -191,7 +191,7 @@ class _UndoSimulation:
                 self.state, self.lost, self.was_deleted = {}, "", False
                 self._failed.clear()
         elif entry.operation == UPDATE:
-            self.lost = self.lost or entry.lost
+            self.lost = self.lost or change.why_lost
             for field in _list_unreverted_fields(change) if self.state else ():
                 name = format_field_path(field)
                 self._failed = {
@@ -215,7 +215,7 @@ class _UndoSimulation:
             self._failed.clear()
             self.state, self.lost, self.was_deleted = (
                 deepcopy(dict(get_mapping(change.body, "object"))),
-                entry.lost,
+                change.why_lost,
                 True,
             )
         return taken
