@@ -294,3 +294,13 @@ def test_upgrade_with_a_privileged_step_is_skipped_as_a_whole(shop):
         REVERTED,
         True,
     )
+
+
+@pytest.mark.parametrize("field", ["kind", "name"])
+def test_owner_reference_cannot_pass_a_flag_to_kubectl(shop, monkeypatch, field):
+    owner = refer_to(shop.create(EXTRA, KIRO)) | {field: "--flag"}
+    shop.create(build("PersistentVolumeClaim", "data", metadata={"ownerReferences": [owner]}))
+    asked = []
+    run_text = shop.run_text
+    monkeypatch.setattr(shop, "run_text", lambda *words: asked.extend(words) or run_text(*words))
+    assert (shop.undo(created=True), shop.calls, "--flag" in asked) == (1, [], False)

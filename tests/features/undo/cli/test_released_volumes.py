@@ -293,6 +293,7 @@ def test_disk_is_not_chosen_without_a_terminal(cluster):
     cluster.add_released_disk(2)
     with pytest.raises(CountersignError, match="undo VOLUME"):
         run_undo(cluster, cluster.build_redirected_terminal(), "shop", LATER)
+    assert "pv-shop-2-0   50Gi   unknown   23h ago" in cluster.shown
 
 
 def test_discard_of_a_namespace_deletes_all_its_released_disks(cluster):

@@ -63,7 +63,7 @@ def test_undo_is_reversed_by_its_name_and_not_by_repeating_it(shop):
     written = list(shop.calls)
     for again in ({"by": "kiro"}, {"namespace": "shop"}):
         assert (shop.undo(created=True, **again), shop.calls) == (0, written)
-        assert "Nothing was changed" in shop.shown
+        assert ("Nothing was changed" in shop.shown, "Warning" in shop.shown) == (True, False)
     assert shop.undo(run, created=True) == 0
     assert (shop.read(SECRET)["data"], shop.read(lost), bool(shop.read(new))) == (
         {"key": "agent's"},

@@ -291,6 +291,24 @@ def test_discard_frees_a_released_volume(story, operator, volume):
     assert (get_retention_state(story.world, volume), list_record_kinds(story.world)) == (FREED, [])
 
 
+@pytest.mark.parametrize(("claim", "policy"), [("ledger", "Delete"), ("other", "Retain")])
+def test_discard_frees_a_volume_that_waits_for_its_pvc_but_not_for_another(
+    story, operator, volume, claim, policy
+):
+    delete_pvc(story.world, volume)
+    settle(operator)
+    record = get_only_record(story.world)["metadata"]["name"]
+    reference = {"namespace": "payments", "name": claim}
+    set_spec(story.world, volume, claimRef=reference)
+    set_volume_phase(story.world, volume, "Available")
+    annotate_retention_record(story.world, record, discard="true")
+    settle(operator)
+    assert get_retention_state(story.world, volume) == (policy, False)
+    assert ("uid" in story.world.get("persistentvolumes", volume)["spec"]["claimRef"]) == (
+        policy == "Delete"
+    )
+
+
 def test_person_who_sets_a_released_volume_to_delete_is_not_overruled(story, operator, volume):
     delete_pvc(story.world, volume)
     settle(operator)

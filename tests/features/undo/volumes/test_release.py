@@ -137,10 +137,13 @@ def test_unfinished_undo_does_not_interfere_with_the_next_undo(story, operator):
     annotate_retention_record(
         world, second, undo=world.create("namespaces", "payments")["metadata"]["uid"]
     )
+    reconcile_with_retention(operator)
+    written = world.list_objects("persistentvolumes")
     for _ in range(3):
         reconcile_with_retention(operator)
         for name in (volume, retained):
             assert "uid" not in (world.get("persistentvolumes", name) or {})["spec"]["claimRef"]
+    assert world.list_objects("persistentvolumes") == written, "the records take turns"
 
 
 def test_retained_volume_is_not_made_bindable_for_another_namespace_with_the_same_name(
@@ -183,7 +186,8 @@ def test_discard_or_expiry_restores_the_reclaim_policy_and_deletes_the_record(st
     assert get_retention_state(story.world, volume) == ("Retain", True)
     if how == "discard":
         annotate_retention_record(story.world, request, discard="true")
-    reconcile_with_retention(operator, after=MINUTE if how == "discard" else HOUR)
+    status = reconcile_with_retention(operator, after=MINUTE if how == "discard" else HOUR)
+    assert status["retention"]["releasedAt"]
     assert get_retention_state(story.world, volume) == ("Delete", False)
     assert get_retention_record(story.world, request) is None
 
@@ -284,3 +288,31 @@ def test_discard_before_the_deletion_pauses_volume_retention_for_a_minute(story,
     assert story.delete().reason is Reason.NOT_KEPT
     reconcile_with_retention(operator, after=MINUTE)
     assert get_retention_state(story.world, volume) == ("Retain", True)
+
+
+def test_undo_does_not_free_a_volume_that_a_new_pvc_has_just_bound(story, operator):
+    """The volume's phase is still Released."""
+    world = story.world
+    volume = create_bound_pvc(world)
+    request = delete_namespace_with_approval(story, operator, volume)
+    annotate_retention_record(
+        world, request, undo=world.create("namespaces", "payments")["metadata"]["uid"]
+    )
+    uid = world.create("persistentvolumeclaims", "ledger", namespace="payments")["metadata"]["uid"]
+    set_volume_phase(world, volume, "Released", uid=uid)
+    reconcile_with_retention(operator)
+    assert world.get("persistentvolumes", volume)["spec"]["claimRef"]["uid"] == uid
+
+
+def test_undo_does_not_free_a_volume_that_is_reserved_for_another_pvc(story, operator):
+    world = story.world
+    volume = create_bound_pvc(world)
+    request = delete_namespace_with_approval(story, operator, volume)
+    world.update(
+        "persistentvolumes", volume, lambda each: each["spec"]["claimRef"].update(name="other")
+    )
+    annotate_retention_record(
+        world, request, undo=world.create("namespaces", "payments")["metadata"]["uid"]
+    )
+    reconcile_with_retention(operator)
+    assert "uid" in world.get("persistentvolumes", volume)["spec"]["claimRef"]
