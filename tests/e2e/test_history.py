@@ -89,7 +89,7 @@ def test_one_undo_reverts_all_changes_of_an_agent(cluster, alice, tmp_path, road
         kiro.run(f"kubectl -n {name} {line}")
     assert shop.read_user_written_fields(cluster, name, shop.build_manifests()) != before
     flags = "--yes"
-    if "by age" in roads:  # It deletes a RoleBinding.
+    if {"by age", "replace"} & set(roads):  # These leave a RoleBinding deleted.
         flags += " --privileged"
     said = run_successfully(
         alice, f"time kubectl countersign undo --by kiro --since 1h -n {name} {flags}"
