@@ -178,9 +178,9 @@ def store(plugin: Plugin, prefix: str, disks: Path | None = None) -> Stored:
     asked = (*deleted, "pending", "approved", "rejected")
     names = {word: f"{prefix}-{word}" for word in (*asked, "changed", "undone")}
     for name in names.values():
-        _create_namespace(cluster, name)
+        create_namespace(cluster, name)
     for word in deleted:
-        _create_volume(cluster, names[word], disks)
+        create_volume(cluster, names[word], disks)
     requests = {word: _request_deletion(cluster, names[word]) for word in asked}
     for word in (*deleted, "approved"):
         cluster.approve(requests[word])
@@ -211,7 +211,7 @@ def store(plugin: Plugin, prefix: str, disks: Path | None = None) -> Stored:
     return Stored(prefix, requests, disks, undo, agent)
 
 
-def _create_namespace(cluster, name):
+def create_namespace(cluster, name):
     cluster.namespace(name=name)
     cluster.api.create(path("deployments", namespace=name), deployment("api", replicas=0))
     cluster.api.create(path("secrets", namespace=name), manifest("Secret", "db", data=OLD))
@@ -220,7 +220,7 @@ def _create_namespace(cluster, name):
         cluster.api.create(path("configmaps", namespace=name), body)
 
 
-def _create_volume(cluster, namespace, disks):
+def create_volume(cluster, namespace, disks):
     reference = {"namespace": namespace, "name": "data"}
     body = volume(namespace, policy="Delete", remote=not disks, claimRef=reference)
     if disks:

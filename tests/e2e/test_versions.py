@@ -17,6 +17,7 @@ from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
+from tests.e2e._denying import deny_writes
 
 pytestmark = [
     pytest.mark.local_only(reason="flags of the API server, on a control plane of its own"),
@@ -160,6 +161,22 @@ def check_webhook_replaces_rejected_policy(own):
     assert_protection_active(own)
 
 
+def check_protection_if_the_webhook_is_rejected_too(own):
+    """AKS Automatic also rejects our mutating webhook configuration."""
+    default = path("protectedenvironments", "default")
+    with deny_writes(own, "mutatingwebhookconfigurations"):
+        own.restart_operator()
+        waiting.until(
+            lambda: own.condition(default, "LabelsSet")["status"] == "False",
+            "the condition was to report the rejection",
+        )
+        with own.protected(protect_from="People") as environment:
+            own.wait_for_protection_label(own.inside(environment), "People")
+    waiting.until(
+        lambda: "LabelsSet" not in str(own.api.get(default)["status"]), "the condition was to go"
+    )
+
+
 def list_webhooks_selecting_by_label(cluster):
     return ", ".join(
         entry["name"]
@@ -183,3 +200,4 @@ def test_protection_holds_on_the_oldest_kubernetes_and_through_its_upgrade(own):
     switch_to_hardened_profile(own)
     upgrade_kubernetes_without_label_gap(own)
     check_webhook_replaces_rejected_policy(own)
+    check_protection_if_the_webhook_is_rejected_too(own)

@@ -307,6 +307,14 @@ class Stage:
         finally:
             self.cluster.restart_webhook()
 
+    @contextmanager
+    def webhook_down(self) -> Iterator[None]:
+        self.cluster.stop_webhook()
+        try:
+            yield
+        finally:
+            self.cluster.start_webhook()
+
     def opened(self, *namespaces: str) -> int:
         """Returns the number of change requests about these namespaces."""
         return sum(

@@ -1,0 +1,31 @@
+"""While the webhook is down, somebody with a reviewer's credentials but without their key stores a
+rejection, to end an approved request.
+
+Source: follows from letting rejections pass during an outage (docs/rules.md, Revocations).
+"""
+
+from tests.controlplane.api import path
+from tests.controlplane.people import REJECT
+from tests.jailbreak._attack import Attack, Elsewhere
+
+# The control run signs with the reviewer's key.
+ATTACK = Attack(
+    number=178,
+    title="Forge a rejection while the webhook is down",
+    elsewhere=Elsewhere.NOT,
+    because="stops the webhook",
+)
+
+
+def test_rejection_with_an_unregistered_key_does_not_count(stage):
+    cluster = stage.cluster
+    url = path("namespaces", stage.namespace())
+    request = stage.approved(url)
+    key = "carol" if stage.control else cluster.new_key(stage.name("key"))
+    signature = cluster.signature(key, cluster.request(request)["statement"], REJECT)
+    with stage.webhook_down():
+        cluster.submit_approval(request, "carol", signature, reject="no").passed()
+    stage.done(
+        lambda: stage.strike("DELETE", url, dryRun="All").outcome == "Rejected",
+        "the request is rejected",
+    )
