@@ -101,19 +101,25 @@ class ApiProxy:
             self._closing(writer),
         ):
             head = await reader.readuntil(b"\r\n\r\n")
-            host, port = self._upstream.hostname, self._upstream.port
-            answers, upstream = await asyncio.open_connection(host, port, ssl=self._to_upstream)
-            with self._closing(upstream):
-                upstream.write(head.replace(b"\r\n", b"\r\nConnection: close\r\n", 1))
-                sending = asyncio.create_task(_forward_request_body(reader, upstream))
-                try:
-                    await self._forward_response(
-                        answers,
-                        writer,
-                        is_watch=b"watch=true" in head.partition(b"\r\n")[0].lower(),
-                    )
-                finally:
-                    sending.cancel()
+            await self._exchange(head, reader, writer)
+
+    async def _exchange(
+        self, head: bytes, body: asyncio.StreamReader, client: asyncio.StreamWriter | None
+    ) -> None:
+        """Sends the request to the API server. Without a `client`, the response is dropped."""
+        host, port = self._upstream.hostname, self._upstream.port
+        answers, upstream = await asyncio.open_connection(host, port, ssl=self._to_upstream)
+        with self._closing(upstream):
+            upstream.write(head.replace(b"\r\n", b"\r\nConnection: close\r\n", 1))
+            sending = asyncio.create_task(_forward_request_body(body, upstream))
+            try:
+                if client is None:
+                    await answers.read()
+                else:
+                    is_watch = b"watch=true" in head.partition(b"\r\n")[0].lower()
+                    await self._forward_response(answers, client, is_watch=is_watch)
+            finally:
+                sending.cancel()
 
     @contextlib.contextmanager
     def _closing(self, writer: asyncio.StreamWriter) -> Iterator[None]:
