@@ -111,8 +111,9 @@ def test_show_reports_that_a_change_removes_protection_even_if_the_diff_is_trunc
     show_change_requests(desk, desk.build_redirected_terminal(), ["payments"], NOW)
     facts = desk.shown.partition("\n\n")[0]
     assert "tier" not in facts
-    assert facts.splitlines()[3:5] == [
-        "Warning       Removes protection: The namespace leaves ProtectedEnvironment payments-prod.",
+    assert facts.splitlines()[3:6] == [
+        "Warning       Looks like production: ProtectedEnvironment payments-prod",
+        "              Removes protection: The namespace leaves ProtectedEnvironment payments-prod.",
         "              Partly hidden: The change is too long to show in full. Reject it, and ask for smaller changes.",
     ]
 
