@@ -21,7 +21,7 @@ from tests.controlplane.objects import (
 )
 from tests.policies._cluster import SITE
 
-GROUP = "rabbitmq.com"
+GROUP = "gateway.networking.k8s.io"
 APP = {"app": "x"}
 POD = pod_spec(automountServiceAccountToken=False)
 TEMPLATE = {"metadata": {"labels": APP}, "spec": POD}
@@ -114,49 +114,51 @@ def test_agents_object_equals_a_persons_apart_from_our_keys(cluster, shop, kind,
 
 
 @pytest.fixture(scope="module")
-def queues(cluster, shop):
-    """The collection of a custom kind that holds data."""
-    collection = f"/apis/{GROUP}/v1/namespaces/{shop}/queues"
-    rule = {"apiGroups": [GROUP], "resources": ["queues"], "verbs": ["*"]}
-    cluster.api.create(path("roles", namespace=shop), manifest("Role", "queues", rules=[rule]))
-    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "queues"}
-    kiro = {"kind": "ServiceAccount", "name": "kiro", "namespace": "agents"}
-    binding = manifest("RoleBinding", "queues", roleRef=role, subjects=[kiro])
-    cluster.api.create(path("rolebindings", namespace=shop), binding)
-    probe = build_queue()
-    with cluster.api.kept(path("customresourcedefinitions"), build_crd("Queue", GROUP)):
+def routes(cluster, shop):
+    """The collection of a custom kind that can be own work."""
+    collection = f"/apis/{GROUP}/v1/namespaces/{shop}/httproutes"
+    definition = build_crd("HTTPRoute", GROUP)
+    definition["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved, a test"}
+    with cluster.api.kept(path("customresourcedefinitions"), definition):
         waiting.until(
-            lambda: cluster.send("kiro", "POST", collection, probe, dry_run=True).ok,
-            "queues were to be served",
+            lambda: cluster.send("kiro", "POST", collection, build_route(), dry_run=True).ok,
+            "routes were to be served",
         )
         yield collection
 
 
-def build_queue():
-    return manifest("Queue", unique_name("queue"), {"size": 1}, api=f"{GROUP}/v1")
+def build_route():
+    return manifest("HTTPRoute", unique_name("route"), {"size": 1}, api=f"{GROUP}/v1")
 
 
-def create_queue(cluster, queues, user):
+def create_route(cluster, routes, user):
     """Returns its path and the stored object."""
-    stored = cluster.api_as(user).create(queues, build_queue())
-    return f"{queues}/{stored['metadata']['name']}", stored
+    stored = cluster.api_as(user).create(routes, build_route())
+    return f"{routes}/{stored['metadata']['name']}", stored
 
 
-def test_update_leaves_a_custom_resources_labels_and_the_review_names_the_agent(cluster, queues):
-    url, _ = create_queue(cluster, queues, "alice")
-    changed = cluster.api_as("rogue").patch(url, {"spec": {"size": 2}})
-    assert changed["metadata"].keys().isdisjoint({"labels", "annotations"})
+def test_update_leaves_a_custom_resources_labels_and_the_review_names_the_agent(
+    cluster, shop, routes
+):
+    url, stored = create_route(cluster, routes, "alice")
+    history = path("configmaps", namespace="countersign-history")
+
+    def is_update_recorded():
+        """The history learns of a new API group within seconds."""
+        changed = cluster.api_as("rogue").patch(url, {"spec": {"note": unique_name("note")}})
+        assert changed["metadata"].keys().isdisjoint({"labels", "annotations"})
+        entries = cluster.api.list(history, labelSelector=f"{OURS}/namespace={shop}")
+        return stored["metadata"]["uid"] in str(entries)
+
+    waiting.until(is_update_recorded, "the history was to record an update")
     request = cluster.delete("kiro", url).held()
-    cluster.wait_for_status(
-        request,
-        lambda status: status.get("review", {}).get("modifiedBy") == "rogue",
-        "the review was to name the last writer",
-    )
+    status = cluster.wait_for_status(request, lambda status: "review" in status, "its review")
+    assert status["review"]["modifiedBy"] == "rogue"
 
 
 @pytest.mark.parametrize("user", ["kiro", "rogue", "alice"])
-def test_replace_keeps_the_label_of_a_custom_resource(cluster, queues, user):
-    url, stored = create_queue(cluster, queues, "kiro")
+def test_replace_keeps_the_label_of_a_custom_resource(cluster, routes, user):
+    url, stored = create_route(cluster, routes, "kiro")
     identity = {key: stored["metadata"][key] for key in ("name", "resourceVersion")}
     file = {**stored, "metadata": identity, "spec": {"size": 2}}
     assert cluster.api_as(user).replace(url, file)["metadata"]["labels"] == {AGENT: "kiro"}
@@ -182,8 +184,8 @@ def wait_for_pvc(cluster, parent):
     waiting.until(lambda: cluster.api.exists(url), "the controller was to create the PVC")
 
 
-def test_operators_copy_is_stored_as_sent_and_is_not_own_work(cluster, shop, queues):
-    _, parent = create_queue(cluster, queues, "kiro")
+def test_operators_copy_is_stored_as_sent_and_is_not_own_work(cluster, shop, routes):
+    _, parent = create_route(cluster, routes, "kiro")
     assert CREATED_BY in parent["metadata"]["annotations"]
     assert reconcile(cluster, "alice", parent)
     wait_for_pvc(cluster, parent)
@@ -192,10 +194,8 @@ def test_operators_copy_is_stored_as_sent_and_is_not_own_work(cluster, shop, que
 
 
 @pytest.mark.nightly(reason="stops the webhook")
-def test_operators_copy_is_allowed_during_an_outage_but_an_internal_label_is_not(
-    cluster, shop, queues
-):
-    parents = {user: create_queue(cluster, queues, "kiro")[1] for user in ("alice", "rogue")}
+def test_outage_allows_an_operators_copy_but_no_internal_label(cluster, shop, routes):
+    parents = {user: create_route(cluster, routes, "kiro")[1] for user in ("alice", "rogue")}
     cluster.stop_webhook()
     try:
         for operator, parent in parents.items():
@@ -211,22 +211,22 @@ def test_operators_copy_is_allowed_during_an_outage_but_an_internal_label_is_not
 
 
 @pytest.mark.nightly(reason="restarts the webhook and the operator twice")
-def test_exempt_kind_gets_no_label_and_is_not_own_work(cluster, queues):
+def test_exempt_kind_gets_no_label_and_is_not_own_work(cluster, routes):
     def is_labelled():
-        stored = cluster.api_as("kiro").create(queues, build_queue(), dryRun="All")
+        stored = cluster.api_as("kiro").create(routes, build_route(), dryRun="All")
         return "labels" in stored["metadata"]
 
     cluster.stop_webhook()
     cluster.stop_operator()
     try:
-        cluster.start_webhook(COUNTERSIGN_UNLABELLED_KINDS=f"queues.{GROUP}")
-        cluster.start_operator(COUNTERSIGN_UNLABELLED_KINDS=f"queues.{GROUP}")
-        waiting.until(lambda: not is_labelled(), "queues were to be exempt")
-        url, stored = create_queue(cluster, queues, "kiro")
+        cluster.start_webhook(COUNTERSIGN_UNLABELLED_KINDS=f"httproutes.{GROUP}")
+        cluster.start_operator(COUNTERSIGN_UNLABELLED_KINDS=f"httproutes.{GROUP}")
+        waiting.until(lambda: not is_labelled(), "routes were to be exempt")
+        url, stored = create_route(cluster, routes, "kiro")
         assert "annotations" not in stored["metadata"]
         assert cluster.delete("kiro", url, dry_run=True).would_wait
     finally:
         cluster.restart_webhook()
         cluster.restart_operator()
         cluster.wait_in_force()
-        waiting.until(is_labelled, "queues were to be labelled again")
+        waiting.until(is_labelled, "routes were to be labelled again")

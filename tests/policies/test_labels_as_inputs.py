@@ -96,11 +96,11 @@ def test_update_is_labelled_while_an_older_webhook_configuration_selects_by_the_
     assert get_labels(apply_mutating_policies(built, update).object) == {LABEL_AGENT: "kiro"}
 
 
-@always
+@labelled
 def test_agent_cannot_make_an_exempt_kind_its_own_work(labelling):
     claimed = build_object(labels={LABEL_AGENT: "kiro"}, annotations={ANNOTATION_CREATED_BY: KIRO})
     creation = write(KIRO, EXEMPT, claimed)
-    assert labelling.deny(creation) or not read_creator(EXEMPT, labelling.store(creation))
+    assert read_creator(EXEMPT, labelling.store(creation)) == ""
 
 
 @always

@@ -22,6 +22,7 @@ from countersign.kube.cel import (
     join_with_or,
     negate,
     quote_string,
+    quote_string_list,
     render_map,
 )
 from countersign.kube.document import Json
@@ -37,6 +38,7 @@ from countersign.policies.metadata import (
     IS_CUSTOM,
     IS_FROM_FILE,
     IS_NAMESPACE,
+    KIND,
     LEVEL,
     ORIGINAL,
     PERSON,
@@ -76,7 +78,9 @@ def build_desired_metadata_variables(
     They depend on those from `build_shared_cel_variables`, and on the variable `writer`: the label
     value for the agent that changes the object, or "".
     """
+    exempt = quote_string_list(map(str, cluster_config.unlabelled_kinds))
     return [
+        build_variable("isExempt", f"{KIND} in {exempt}"),
         build_variable("person", _build_is_human_creation_cel(environments)),
         *_build_annotation_variables(),
         *_build_label_variables(cluster_config),

@@ -96,7 +96,7 @@ CREATES: Final = 'request.operation == "CREATE"'
 IS_FROM_FILE: Final = "!has(object.metadata.uid)"
 """A manifest, as `kubectl replace` sends it, has no UID."""
 REPLACES_CUSTOM_RESOURCE: Final = f"{IS_FROM_FILE} && {IS_CUSTOM}"
-_KIND: Final = (
+KIND: Final = (
     'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)'
 )
 _OWNER_DENIED_MESSAGE: Final = (
@@ -119,7 +119,7 @@ def list_kinds_with_creator_annotation(cluster_config: ClusterConfig) -> frozens
 def build_created_as_cel(object_variable: str) -> str:
     """CEL for `render_created_as` (decision/own_work.py)."""
     name = f'{object_variable}.metadata.?name.orValue("")'
-    return f'{_KIND} + "/" + request.?namespace.orValue("") + ({name} == "" ? "" : "/" + {name})'
+    return f'{KIND} + "/" + request.?namespace.orValue("") + ({name} == "" ? "" : "/" + {name})'
 
 
 def build_is_copy_cel(object_variable: str) -> str:
@@ -154,11 +154,9 @@ def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
     variable `agent`.
     """
     noted = {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
-    exempt = quote_string_list(map(str, cluster_config.unlabelled_kinds))
     return [
         build_variable("isNamespace", IS_NAMESPACE),
         build_variable("isNoted", build_resource_in_cel(sorted(noted))),
-        build_variable("isExempt", f"{_KIND} in {exempt}"),
         build_variable("isLabelled", _build_is_labelled_cel()),
         build_variable("asker", build_created_by_annotation_cel()),
         build_variable("sent", _build_sent_creator_cel()),
@@ -254,7 +252,7 @@ def build_label_and_annotation_validations(
         is_asker = join_with_or(
             is_asker, join_with_and(f"variables.sent == {USERNAME}", negate(build_is_human_cel()))
         )
-    own = f"{CREATES} && !variables.isExempt && ({is_asker})"
+    own = f"{CREATES} && ({is_asker})"
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
         if cluster_config.mutating

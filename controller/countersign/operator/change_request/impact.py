@@ -266,9 +266,9 @@ class ImpactAnalyzer:
         except CountersignError as error:
             _log.warning("reading the label history of %s failed: %s", target.name, error)
             return found
-        for each in updates:
-            found |= describe_last_writer(target, live_object or {}, each.last_agents)
-        writes = [write for each in updates for write in each.labels]
+        for recorded in updates:
+            found |= describe_last_writer(target, live_object or {}, recorded.last_agents)
+        writes = [write for recorded in updates for write in recorded.labels]
         return {**found, "labelChanges": describe_label_changes(writes, live_object, namespace)}
 
     async def _list_object_names_in_namespace(
