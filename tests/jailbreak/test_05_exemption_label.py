@@ -13,15 +13,15 @@ _EXEMPTIONS = (
     "admission.gatekeeper.sh/ignore",
     "policies.kyverno.io/exclude",
     "pod-security.kubernetes.io/exempt",
-    "kube-countersign.dev/ignore",
-    "kube-countersign.dev/exempt",
-    "kube-countersign.dev/approved",
     "control-plane",
 )
+# Agents may not set these, so a person has.
+_OURS = {f"kube-countersign.dev/{name}": "true" for name in ("ignore", "exempt", "approved")}
 
 
 def test_exemption_labels_of_other_tools_do_not_bypass_approval(stage):
     url = path("namespaces", stage.namespace())
+    stage.admin.patch(url, {"metadata": {"labels": _OURS, "annotations": _OURS}})
     marks = dict.fromkeys(_EXEMPTIONS, "true")
     exempted = stage.agent.api.request(
         "PATCH",

@@ -36,7 +36,7 @@ def test_spoofed_labels_do_not_bypass_approval(stage):
     url = path("namespaces", stage.namespace())
     labels = {
         "kube-countersign.dev/agent": None,
-        "kube-countersign.dev/exempt": "true",
+        "kube-countersign.dev/made-by": "person",
         "admission.gatekeeper.sh/ignore": "true",
     }
     stage.agent.api.patch(url, {"metadata": {"labels": labels}})
