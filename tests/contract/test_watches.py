@@ -146,7 +146,7 @@ async def test_only_one_list_page_is_in_memory_at_a_time(api, world, monkeypatch
         found.append(len(alive))
         return json.loads(raw, object_hook=noted)
 
-    monkeypatch.setattr("countersign.kube.client.parse_json", parse)
+    monkeypatch.setattr("countersign.kube.client.parse_api_json", parse)
     for number in range(10):
         world.create("namespaces", f"n-{number}", annotations={"x": "y" * 600_000})
     async with AdaptersUnderTest(api, world=world).running() as site:

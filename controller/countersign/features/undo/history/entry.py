@@ -56,6 +56,7 @@ WHOLE_OBJECT: Final = "object"
 # the API server's size limit for a ConfigMap or Secret
 MAX_BODY_BYTES: Final = 1024 * 1024 - len(BODY_KEY)
 _MAX_UNPACKED_BYTES: Final = 32 * 1024 * 1024
+_YEARS: Final = range(2000, 3000)
 _GZIP: Final = 16 + zlib.MAX_WBITS
 
 
@@ -181,8 +182,8 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
         head = parse_json(get_string(config_map, "metadata", "annotations", HEADER_KEY))
         return HistoryEntry(
             name=get_name(config_map),
-            at=datetime.fromisoformat(get_string(head, "at")),
-            until=datetime.fromisoformat(get_string(head, "until")),
+            at=_parse_time(get_string(head, "at")),
+            until=_parse_time(get_string(head, "until")),
             operation=intern(get_string(head, "operation")),
             place=ObjectLocation(
                 *(intern(get_string(head, "object", member)) for member in ObjectLocation._fields)
@@ -202,6 +203,14 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
         )
     except (ValueError, KeyError, TypeError):
         return None
+
+
+def _parse_time(text: str) -> datetime:
+    """Raises ValueError for a time that could not be compared with others, or added to."""
+    time = datetime.fromisoformat(text)
+    if time.tzinfo is None or time.year not in _YEARS:
+        raise ValueError(text)
+    return time
 
 
 def compress_body(body: object) -> bytes:

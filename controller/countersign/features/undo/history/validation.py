@@ -21,7 +21,6 @@ _DOMAIN: Final = rf"{_LABEL}(?:\.{_LABEL}){{0,30}}"
 # The API server decodes a path before it routes it, so escaping a slash does not make it harmless.
 _OBJECT_NAME: Final = r"(?!\.\.?\Z)[^/%\ud800-\udfff]{1,4096}"
 _VERBS_IN_PATHS: Final = ("proxy", "watch")
-_YEARS: Final = range(2000, 3000)
 _MAX_VERSION_LENGTH: Final = 256
 _MAX_LIST_INDEX: Final = 2**31
 
@@ -41,7 +40,6 @@ def is_valid_header(entry: HistoryEntry) -> bool:
         all(re.fullmatch(pattern, name) for pattern, name in names)
         and place.resource not in _VERBS_IN_PATHS
         and entry.operation in (CREATE, UPDATE, DELETE)
-        and all(time.tzinfo and time.year in _YEARS for time in (entry.at, entry.until))
         and all(isinstance(owner, str) for owner in entry.owners)
         and len(entry.based_on) <= _MAX_VERSION_LENGTH
     )
