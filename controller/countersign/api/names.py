@@ -92,7 +92,9 @@ anybody may have deleted. The PVC's UID follows it.
 LABEL_HISTORY: Final = f"{GROUP}/history"
 """The label on each history entry (features/undo/history/entry.py)."""
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""Makes the history save an object before `undo` replaces it."""
+"""The plugin of b34ebe07 sets this label on an object, so that the history records the object before
+`undo --replace` replaces it.
+"""
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"
 """A key in the `extra` field of Countersign's own SubjectAccessReviews.

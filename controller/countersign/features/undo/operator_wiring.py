@@ -54,6 +54,7 @@ def add_undo_to_operator(
         operator_context.statuses,
         operator_context.metrics.set_history_unwritable,
         namespace=settings.namespace,
+        get_webhook_error=webhook_reconciler.get_lasting_error,
         enabled=settings.history,
     )
     losses = LossReportReconciler(

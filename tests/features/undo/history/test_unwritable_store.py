@@ -25,6 +25,7 @@ from tests.features.undo.volumes._retaining import (
     get_retention_record,
     reconcile_with_retention,
 )
+from tests.policies._cluster import SITE
 from tests.support.objects import KIRO, MINUTE, NOW
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import KIRO_USER
@@ -98,6 +99,28 @@ def test_busy_api_server_counts_as_an_unwritable_history_after_a_minute(
     kept.story.wait(MINUTE)
     operator.reconcile_once(operator.health)
     assert operator.health.failed_at
+
+
+def test_rejected_webhook_configuration_is_reported_and_does_not_keep_the_operator_unready(
+    kept, operator
+):
+    def list_findings():
+        operator.reconcile_once(operator.health)
+        return list(check_history_writable(kept.world.list_objects("protectedenvironments"), STORE))
+
+    url = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
+    operator.api.failing["PATCH", f"{url}/countersign-history"] = ApiError(403, "no webhooks")
+    kept.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
+    operator.shown._get_cluster_config = lambda: SITE
+    with pytest.raises(ApiError, match="no webhooks"):
+        operator.reconcile_once(operator.shown)
+    assert list_findings() == []
+    kept.story.wait(MINUTE)
+    operator.reconcile_once(operator.shown)
+    assert "no webhooks" in str(list_findings())
+    operator.api.failing.clear()
+    operator.reconcile_once(operator.shown)
+    assert list_findings() == []
 
 
 def test_permission_that_a_rollback_takes_from_the_operator_leaves_no_warning(kept, operator):

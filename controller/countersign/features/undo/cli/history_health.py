@@ -32,7 +32,7 @@ def check_history_writable(
             yield Finding(
                 FindingState.CHECK,
                 fault,
-                f"exempt namespace {history_namespace} from the policy or quota named above.",
+                f"exempt Countersign and its namespace {history_namespace} from the policy or quota named above.",
             )
 
 

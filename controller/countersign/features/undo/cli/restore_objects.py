@@ -6,14 +6,13 @@ from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
-from countersign.api.names import RBAC
+from countersign.api.names import LABEL_ASIDE, RBAC
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_red, style_yellow
 from countersign.features.undo.cli.live_objects import get_object_or_empty
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,
-    LABEL_ASIDE,
     UPDATE,
     ObjectLocation,
 )

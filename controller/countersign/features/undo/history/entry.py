@@ -35,10 +35,6 @@ and ignore fields that they do not know.
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
 LABEL_SECOND: Final = f"{GROUP}/second"
-LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""The plugin of b34ebe07 sets this label on an object, so that the history records the object before
-`undo --replace` replaces it.
-"""
 BODY_KEY: Final = "body.json.gz"
 REACH: Final = "reach"
 """The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry,

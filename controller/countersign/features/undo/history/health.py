@@ -21,7 +21,7 @@ _BUSY_TOLERATED: Final = timedelta(minutes=1)
 
 class HistoryHealthReconciler:
     """Probes the history store. `gauge` receives whether the last probe failed. `enabled` says
-    whether the history is on.
+    whether the history is on. `get_webhook_error` says why its webhook is not configured.
     """
 
     def __init__(
@@ -32,6 +32,7 @@ class HistoryHealthReconciler:
         gauge: Callable[[bool], object],
         *,
         namespace: str,
+        get_webhook_error: Callable[[], str],
         enabled: bool = True,
     ) -> None:
         self._api = api
@@ -39,6 +40,7 @@ class HistoryHealthReconciler:
         self._statuses = statuses
         self._gauge = gauge
         self._store = get_history_namespace(namespace)
+        self._get_webhook_error = get_webhook_error
         self._enabled = enabled
         self._probed_at: datetime | None = None
         self._fault = ""
@@ -77,13 +79,12 @@ class HistoryHealthReconciler:
     async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
         """Report whether the history is writable, and return when to probe next. Raises ApiError."""
         fault = await self.get_write_error()
-        self._gauge(bool(fault))
+        condition = self._build_history_writable_condition(fault)
+        self._gauge(condition.holds is False)
         if cluster_state.default_environment is not None:
             await self._statuses.write_status(
                 StatusReport(
-                    "protectedenvironments",
-                    cluster_state.default_environment.meta,
-                    (self._build_history_writable_condition(fault),),
+                    "protectedenvironments", cluster_state.default_environment.meta, (condition,)
                 )
             )
         return self._probed_at + _PROBE_INTERVAL if self._probed_at else None
@@ -102,5 +103,10 @@ class HistoryHealthReconciler:
                 f"A test write to the namespace {self._store} failed: {write_error}"
             )
             return Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message)
+        if error := self._get_webhook_error():
+            message = (
+                f"Changes may not be recorded, and then cannot be undone. Remove the cause: {error}"
+            )
+            return Condition(HISTORY_WRITABLE, holds=False, reason="WebhookFailed", message=message)
         message = f"The namespace {self._store} accepts new history entries."
         return Condition(HISTORY_WRITABLE, holds=True, reason="TrialPassed", message=message)

@@ -10,7 +10,7 @@ from typing import Final, TypeGuard
 
 from countersign.agent_rules.accounts import identify_agent_from_user
 from countersign.api.history import get_history_namespace
-from countersign.api.names import API_VERSION
+from countersign.api.names import API_VERSION, LABEL_ASIDE
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
@@ -35,7 +35,6 @@ from countersign.features.undo.history.destruction import (
     locate_object,
 )
 from countersign.features.undo.history.drafts import TOO_LARGE, Draft, draft_entry
-from countersign.features.undo.history.entry import LABEL_ASIDE
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
 from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.features.undo.history.routing import may_be_left_to_decision

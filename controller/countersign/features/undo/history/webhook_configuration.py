@@ -16,13 +16,14 @@ from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     ANNOTATION_UNUSED,
     GROUP,
+    LABEL_ASIDE,
     LABEL_HISTORY,
     LABEL_KEPT,
     LABEL_PROTECTED,
 )
 from countersign.api.types import ProtectFrom
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import HEADER_KEY, LABEL_ASIDE
+from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.features.undo.history.kinds import (
     RECORDED_CORE_RESOURCES,
     is_custom_resource_group,

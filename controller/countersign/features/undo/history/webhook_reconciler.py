@@ -46,6 +46,7 @@ _DISCOVERY_INTERVAL: Final = timedelta(seconds=4)  # how often to look for new A
 _GARBAGE_COLLECTION_GRACE: Final = timedelta(hours=1)
 # the maximum time for which a deletion in progress is blocked because the history cannot be written
 _MAX_WAIT_FOR_HISTORY: Final = timedelta(hours=1)
+_FAILURE_TOLERATED: Final = timedelta(minutes=1)
 
 
 class HistoryWebhookReconciler:
@@ -80,6 +81,7 @@ class HistoryWebhookReconciler:
         # configured to record it
         self._covered_since: dict[str, float] = {}
         self._fault = ""
+        self._failing_since: datetime | None = None
         self._groups: tuple[datetime, list[str]] | None = None
         self._cached_shards: tuple[object, tuple[AgentShard, ...]] = (None, ())
         watches.add_listener(_ROOT, self._handle_webhook_configuration_event)
@@ -97,6 +99,12 @@ class HistoryWebhookReconciler:
             and self._clock.monotonic()
             >= self._covered_since[deletion_record_name] + _PROPAGATION_DELAY
         )
+
+    def get_lasting_error(self) -> str:
+        """Why the webhook configuration cannot be written, once that has lasted for a minute."""
+        if self._failing_since and self._clock.now() >= self._failing_since + _FAILURE_TOLERATED:
+            return self._fault
+        return ""
 
     def _handle_webhook_configuration_event(self, event: str, document: JsonObject) -> None:
         if get_name(document) == NAME and (
@@ -165,7 +173,12 @@ class HistoryWebhookReconciler:
                 await self._write_webhook_configuration(cluster_config, entries)
             except ApiError as error:
                 self._fault = f"the webhook configuration {NAME} cannot be written: {error}"
-                raise
+                self._failing_since = self._failing_since or now
+                if not self.get_lasting_error():
+                    raise
+                # A condition reports it now (health.py), and the operator can become ready.
+                return None
+        self._failing_since = None
         self._fault, self._covered_since = (
             "",
             {name: self._covered_since.get(name, self._clock.monotonic()) for name in records},
