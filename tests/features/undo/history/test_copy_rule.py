@@ -7,9 +7,11 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.names import LABEL_ASIDE
 from countersign.features.undo.history import copy_rule
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.shares import measure_shares
+from countersign.http.admission_review import InvalidReviewError
 from countersign.kube.api import ApiError
 from tests.features.undo.history._recorded import STORE, HistoryHarness
 from tests.features.undo.volumes._retaining import DAY, reconcile_with_retention
@@ -291,3 +293,15 @@ def test_agents_that_together_need_too_much_leave_a_modest_one_its_part():
     shares = measure_shares([*heavy, copy("modest", 3 * MIB)], 128 * MIB)
     assert [agent for agent, used in shares.items() if used < 1] == ["modest"]
     assert max(measure_shares(heavy[:5], 128 * MIB).values()) < 1
+
+
+def test_older_plugin_is_stopped_before_it_replaces_what_is_too_large_to_copy(kept):
+    def put_aside(name, size):
+        kept.create(name, data={"a": random_text(size)})
+        old = kept.world.get("configmaps", name, namespace="payments")
+        new = {**old, "metadata": old["metadata"] | {"labels": {LABEL_ASIDE: "true"}}}
+        return kept.show("UPDATE", "configmaps", old, new, "alice@example.com")
+
+    assert put_aside("small", 10)["allowed"]
+    with pytest.raises(InvalidReviewError, match=r"too large to keep\. Retry"):
+        put_aside("large", 2 * MIB)

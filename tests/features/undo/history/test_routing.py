@@ -1,14 +1,29 @@
 """/history leaves a write to the deciding call only if the API server certainly sends it there."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
-from countersign.api.types import Cluster, GroupResource, Meta, Mode, Namespace, Profile, Protect
+from countersign.api.types import (
+    Cluster,
+    GroupResource,
+    Meta,
+    Mode,
+    Namespace,
+    Profile,
+    Protect,
+    Selector,
+)
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.routing import is_left_to_decision, may_be_left_to_decision
+from countersign.features.undo.history.webhook_configuration import (
+    ApprovedDeletionTargets,
+    build_history_webhooks,
+)
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
+from countersign.policies.shards import split_identities_into_cel_shards
 from tests.agent_rules._escalating import STRENGTH
 from tests.features.undo.history._recorded import STORE
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_request
@@ -113,3 +128,35 @@ def test_deletion_is_recorded_until_the_operator_has_applied_a_newly_protected_k
     kept.report_in_force()
     kept.delete("key", "secrets", stored=False)
     assert len(kept.world.list_objects("configmaps", namespace=STORE)) == 1
+
+
+def test_deletion_in_a_namespace_that_the_cache_lacks_is_not_left():
+    environment = replace(DEFAULT, selector=Selector({"team": "shop"}))
+    deletion = build_write(GroupResource("apps", "deployments"), *WRITES[0])
+    shop = Namespace(Meta("shop"), {"team": "shop"}, {}, "")
+    snapshot = replace(build_snapshot(environment), namespaces={"shop": shop})
+    assert is_left_to_decision(deletion, snapshot, Profile.STANDARD)
+    assert not is_left_to_decision(deletion, replace(snapshot, namespaces={}), Profile.STANDARD)
+
+
+@pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
+@pytest.mark.parametrize(
+    "kind",
+    [*UNLABELLED, GroupResource("", "services"), GroupResource("apps", "deployments")],
+    ids=str,
+)
+def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
+    entries = build_history_webhooks(
+        SITE,
+        split_identities_into_cel_shards(IDENTITIES).shards,
+        ["apps", "networking.k8s.io", "example.com"],
+        ApprovedDeletionTargets(),
+        path="/",
+        protects_from_people=False,
+    )
+    configuration = SimpleNamespace(body={"webhooks": entries})
+    old = None if operation == "CREATE" else build()
+    new = None if operation == "DELETE" else build({"paused": True})
+    sent = build_request(operation, kind.resource, new, old, group=kind.group)
+    assert len(list_called_webhooks(configuration, sent)) == 1
+    assert list_called_webhooks(configuration, replace(sent, user="alice@example.com")) == []

@@ -328,7 +328,10 @@ def test_number_of_small_history_entries_is_limited():
     assert MAX_ENTRIES // 2 - 5 <= left <= MAX_ENTRIES // 2
 
 
-def test_fully_recorded_deletion_reports_no_loss(kept, operator):
+@pytest.mark.parametrize("has_write_failed", [False, True])
+def test_fully_recorded_deletion_reports_a_possible_loss_only_after_a_failed_write(
+    kept, operator, has_write_failed
+):
     kept.create(data={"a": "1"})
     request = request_deletion(kept)
     reconcile_with_retention(operator)
@@ -339,8 +342,11 @@ def test_fully_recorded_deletion_reports_no_loss(kept, operator):
     kept.delete(by=FLUX)
     kept.world.delete("namespaces", "payments")
     reconcile_with_retention(operator)
+    if has_write_failed:
+        operator.health.failed_at = kept.world.now
     operator.reconcile_once(operator.losses)
-    assert get_retention_record(kept.world, request)["data"]["lost"] == "[]"
+    assert (get_retention_record(kept.world, request)["data"]["lost"] != "[]") is has_write_failed
+    assert ("perhaps Secrets" in reconcile_with_retention(operator)["kept"]) is has_write_failed
 
 
 @pytest.mark.parametrize(

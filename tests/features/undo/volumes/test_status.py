@@ -3,6 +3,7 @@
 import pytest
 
 from countersign.api.deployers import APPLICATIONS
+from countersign.api.retained_volumes import parse_volume
 from countersign.api.types import GroupResource, Target
 from countersign.features.undo.volumes.status import (
     describe_unrestorable_objects,
@@ -114,3 +115,12 @@ async def test_applications_data_is_lost_only_with_a_finalizer_of_argo_cd(finali
 async def test_application_that_cannot_be_read_counts_as_deleting_its_data():
     application = Target("argoproj.io", "v1alpha1", "applications", "pay", "shop", "1")
     assert await describe_unretainable_data(ServedKinds(), {}, application)
+
+
+@pytest.mark.parametrize(("policy", "lost"), [("Delete", ("volume disk",)), ("Retain", ())])
+async def test_deleting_a_volume_loses_its_data_unless_it_is_on_retain(policy, lost):
+    volume = parse_volume(
+        {"metadata": {"name": "disk"}, "spec": {"persistentVolumeReclaimPolicy": policy}}
+    )
+    target = Target("", "v1", "persistentvolumes", "disk")
+    assert await describe_unretainable_data(ServedKinds(), {"disk": volume}, target) == lost

@@ -64,7 +64,7 @@ class HistoryEndpoint:
             answer = await self._answer(request)
         except CannotDecideError as error:
             raise InvalidReviewError(
-                f"Countersign cannot record this change for undo now: {error} Retry; if it persists, tell your platform team.",
+                f"Countersign cannot record this change for undo now: {str(error).rstrip('.')}. Retry; if it persists, tell your platform team.",
                 HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         except Exception:
