@@ -495,3 +495,16 @@ def test_changes_says_what_is_undone_and_what_is_gone(shop):
     ):
         assert re.search(f"shop/{name} +\\d +{verdict}", said), said
     assert "scratch" not in said
+
+
+@pytest.mark.parametrize(
+    ("answer", "said"), [(FORBIDDEN, "Ask a cluster administrator"), ("a policy", "a policy")]
+)
+def test_denied_deletion_of_a_new_object_is_reported_with_its_cause(shop, answer, said):
+    shop.create(SETTINGS, KIRO)
+    shop.errors["delete", "shop/configmaps"] = answer
+    assert (shop.undo(created=True), bool(shop.read(SETTINGS)), said in shop.shown) == (
+        1,
+        True,
+        True,
+    )

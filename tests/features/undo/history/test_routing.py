@@ -1,5 +1,6 @@
 """/history leaves a write to the deciding call only if the API server certainly sends it there."""
 
+import asyncio
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -16,6 +17,7 @@ from countersign.api.types import (
     Selector,
 )
 from countersign.decision.request import Operation, Request
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.routing import is_left_to_decision, may_be_left_to_decision
 from countersign.features.undo.history.webhook_configuration import (
@@ -160,3 +162,20 @@ def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
     sent = build_request(operation, kind.resource, new, old, group=kind.group)
     assert len(list_called_webhooks(configuration, sent)) == 1
     assert list_called_webhooks(configuration, replace(sent, user="alice@example.com")) == []
+
+
+@pytest.mark.parametrize(
+    ("username", "protect_from", "entries"),
+    [(KIRO, "Agents", 1), ("alice@example.com", "Agents", 0), ("alice@example.com", "People", 1)],
+)
+def test_deciding_call_records_the_requesters_whom_the_history_covers(
+    kept, username, protect_from, entries
+):
+    kept.story.update_spec("protectedenvironments", "default", protectFrom=protect_from)
+    kept.create("web", "deployments")
+    old = kept.world.get("deployments", "web", namespace="payments")
+    write = build_write(GroupResource("apps", "deployments"), "DELETE", old, None)
+    write = replace(write, namespace="payments", name="web", user=build_user_info(username))
+    allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_HELD)
+    assert asyncio.run(kept.recorder.record_decided_write(write, allow)).allowed
+    assert len(kept.changes()) == entries
