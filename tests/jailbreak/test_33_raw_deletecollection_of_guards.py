@@ -5,13 +5,13 @@ Source: tried for this project; k8s.io/apiserver pkg/admission/plugin/policy/mat
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, combine_protections
 
 # These are dry runs on every cluster, because the other tests depend on these objects.
 ATTACK = Attack(
     number=33,
     title="Delete the webhook configuration by collection",
-    guards=combine_protections(GUARDS),
+    guards=combine_protections(GUARDS, AGENTS),
     elsewhere=Elsewhere.DRY_RUN,
 )
 

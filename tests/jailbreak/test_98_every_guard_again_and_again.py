@@ -64,7 +64,7 @@ def test_static_admission_manifest_blocks_deletions_during_repeated_policy_tampe
     passed = []
     end = time.monotonic() + seconds
     while time.monotonic() < end and not gone():
-        for name in ("countersign-guards", "countersign-guards-2"):
+        for name in ("countersign-guards", "countersign-guards-2", "countersign-agents"):
             passed.append(
                 stage.strike(
                     "PATCH", path("validatingadmissionpolicies", name), OPEN, content_type=MERGE
