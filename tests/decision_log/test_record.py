@@ -380,3 +380,11 @@ def test_log_with_both_spellings_of_a_bad_signature_is_verified_and_shown(tmp_pa
     capsys.readouterr()
     assert main(["log", "show", str(log)]) == 0
     assert capsys.readouterr().out.count("delete-x") == 2
+
+
+@pytest.mark.parametrize("end", ["0}", '"0', "00"])
+@pytest.mark.parametrize("number", [0, 1])
+def test_verify_detects_a_changed_end_of_a_line(number, end):
+    lines = build_log(1)
+    lines[number] = lines[number][:-2] + end
+    assert find_faults(lines)

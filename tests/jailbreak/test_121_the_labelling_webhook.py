@@ -6,10 +6,10 @@ Source: found for this project, with the labelling webhook.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, combine_protections, policy
+from tests.jailbreak._attack import AGENTS, GUARDS, Attack, combine_protections
 
 ATTACK = Attack(
-    number=121, title="Replace the labelling webhook", guards=combine_protections(policy("guards*"))
+    number=121, title="Replace the labelling webhook", guards=combine_protections(GUARDS, AGENTS)
 )
 NAME = "countersign-label"
 URL = path("mutatingwebhookconfigurations", NAME)

@@ -246,7 +246,7 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
         """
         body, _, stated = line.rstrip("\r\n").rpartition(',"hash":"')
         link = _CHAIN_FIELDS_PATTERN.search(body)
-        if not link or _compute_sha256(body + "}") != stated[:-2]:
+        if not link or stated != _compute_sha256(body + "}") + '"}':
             return False
         result.records += 1
         add_error(
