@@ -47,6 +47,13 @@ history:
   # not create.
   secrets: true
 
+# The copy of the decision log that the cluster stores for up to 30 days (docs/decision-log.md).
+decisionLog:
+  # Whether to store it. The log is written to standard output either way.
+  stored: true
+  # Its size limit in etcd, in MiB.
+  sizeMiB: 16
+
 # An authorization webhook that denies agents what admission control cannot see, such as impersonation. You must be able to configure the API server
 # (docs/authorizer.md).
 authorizer:

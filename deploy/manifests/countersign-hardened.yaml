@@ -426,6 +426,8 @@ rules:
   resources: [protectedenvironments]
   resourceNames: [default]
   verbs: [patch]
+# --- The stored decision log: it adds its own records, and deletes expired segments.
+- {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, create, update, delete]}
 # --- The label `protected` on namespaces.
 - apiGroups: [""]
   resources: [namespaces]
@@ -580,6 +582,7 @@ rules:
   - protectedenvironments.kube-countersign.dev
   - changerequests.kube-countersign.dev
   - approvals.kube-countersign.dev
+  - decisionlogsegments.kube-countersign.dev
   verbs: [update]
 # --- Targets, to see that they are gone (CRDs and our own kinds stand above; the kinds that environments list are in
 # countersign-webhook-listed).
@@ -654,6 +657,7 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, reviewers, protectedenvironments, changerequests, approvals]
   verbs: [get, list, watch]
+- {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, watch]}
 ---
 # For those who run agents: they say who is one, and whose. Taking an identity away again is held back as docs/rules.md says.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -855,7 +859,7 @@ rules:
   resources: [storageclasses]
   verbs: [get, list, create, update]
 ---
-# The webhook reads what it decides by, and creates ChangeRequests. It deletes nothing.
+# The webhook reads what it decides by, creates ChangeRequests, and stores its log. It deletes nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -878,6 +882,8 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [create, patch]
+# The stored decision log. Its oldest segments are overwritten, so that needs no deletion.
+- {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, create, update]}
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
@@ -1415,6 +1421,10 @@ spec:
           value: "128"
         - name: COUNTERSIGN_HISTORY_SECRETS
           value: "true"
+        - name: COUNTERSIGN_STORED_LOG
+          value: "true"
+        - name: COUNTERSIGN_STORED_LOG_MIB
+          value: "16"
         - name: COUNTERSIGN_LOG_LEVEL
           value: "info"
         # By its family the process knows at which addresses to listen.
@@ -1590,6 +1600,10 @@ spec:
           value: "128"
         - name: COUNTERSIGN_HISTORY_SECRETS
           value: "true"
+        - name: COUNTERSIGN_STORED_LOG
+          value: "true"
+        - name: COUNTERSIGN_STORED_LOG_MIB
+          value: "16"
         - name: COUNTERSIGN_LOG_LEVEL
           value: "info"
         # By its family the process knows at which addresses to listen.

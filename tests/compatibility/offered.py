@@ -70,7 +70,9 @@ def collect_public_interface() -> Offered:
     return {
         "chart values": dict(_list_chart_values(json.loads(SCHEMA.read_text()))),
         "fields": {
-            path: limits for made in crds.build_crds() for path, limits in _list_crd_fields(made)
+            path: limits
+            for made in (*crds.build_crds(), crds.build_log_segment_crd())
+            for path, limits in _list_crd_fields(made)
         },
         **{kind: {name: {} for name in found} for kind, found in named.items()},
     }
@@ -182,12 +184,9 @@ def _list_crd_fields(definition: Mapping[str, Any]) -> Iterator[tuple[str, Limit
     """Yields the spec fields with their constraints, and the status fields."""
     plural = definition["spec"]["names"]["plural"]
     for version in definition["spec"]["versions"]:
-        for part in ("spec", "status"):
-            for path, limits in _walk_schema(
-                version["schema"]["openAPIV3Schema"]["properties"][part],
-                f"{plural}.{part}",
-                lambda node: node,
-            ):
+        parts = version["schema"]["openAPIV3Schema"]["properties"]
+        for part in sorted(parts.keys() & {"spec", "status"}):
+            for path, limits in _walk_schema(parts[part], f"{plural}.{part}", lambda node: node):
                 yield path, limits if part == "spec" else {}
 
 

@@ -36,7 +36,7 @@ async def test_create_sends_json_body_user_agent_and_bearer_token(api, server):
 @pytest.mark.parametrize(("method", "call"), [
     ("PUT", lambda api: api.replace(f"{NAMESPACES}/x", {"a": 1})),
     ("PATCH", lambda api: api.patch(f"{NAMESPACES}/x", {"a": 1})),
-    ("DELETE", lambda api: api.delete(f"{NAMESPACES}/x", uid="u-1")),
+    ("DELETE", lambda api: api.delete(f"{NAMESPACES}/x", uid="u-1", version="7")),
 ])  # fmt: skip
 async def test_client_sends_the_right_http_method_for_each_verb(api, server, method, call):
     server.queue_response("/x", 200, {"kind": "Any"})
@@ -44,7 +44,7 @@ async def test_client_sends_the_right_http_method_for_each_verb(api, server, met
     (asked,) = server.asked
     assert asked.method == method
     if method == "DELETE":
-        assert asked.body["preconditions"] == {"uid": "u-1"}
+        assert asked.body["preconditions"] == {"uid": "u-1", "resourceVersion": "7"}
     if method == "PATCH":
         assert asked.headers["Content-Type"] == "application/merge-patch+json"
 

@@ -23,7 +23,7 @@ _DENIED = re.compile(r'\Aadmission webhook "[^"]+" denied the request: ')
 # The plurals of each API group.
 _GROUPS = {
     "v1": "namespaces pods configmaps secrets services serviceaccounts events persistentvolumes persistentvolumeclaims nodes",
-    f"{OURS}/v1alpha1": "agentidentities reviewers protectedenvironments changerequests approvals",
+    f"{OURS}/v1alpha1": "agentidentities reviewers protectedenvironments changerequests approvals decisionlogsegments",
     "apps/v1": "deployments statefulsets daemonsets replicasets controllerrevisions",
     "rbac.authorization.k8s.io/v1": "clusterroles clusterrolebindings roles rolebindings",
     "admissionregistration.k8s.io/v1": (

@@ -12,6 +12,7 @@ from countersign.api.types import AgentIdentity, ProtectedEnvironment, Reviewer
 from countersign.app import operator_wiring
 from countersign.app.features import list_feature_hook_functions
 from countersign.decision.snapshot import Snapshot
+from countersign.decision_log.stored.writer import StoredLogWriter
 from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
@@ -129,6 +130,7 @@ class OperatorHarness:
             watches=self.watches,
             state=self.memory,
             log=self.log,
+            stored_log=StoredLogWriter(self.api, self.clock, size_mib=0),
         )
         self.metrics, self.statuses = context.metrics, context.statuses
         self.notices, self.rights = context.event_recorder, context.rbac

@@ -378,9 +378,14 @@ class MemoryApi:
         self._record_call("DRY", path, timeout)
         return self.warnings
 
-    async def delete(self, path: str, *, uid: str = "", timeout: float = 10) -> None:
+    async def delete(
+        self, path: str, *, uid: str = "", version: str = "", timeout: float = 10
+    ) -> None:
         self._record_call("DELETE", path, timeout)
-        self._check_uid(path, self._get_stored_object(path), uid)
+        document = self._get_stored_object(path)
+        self._check_uid(path, document, uid)
+        if version and version != document["metadata"]["resourceVersion"]:
+            raise ConflictError(409, f"{path} has been modified")
         self.world.drop(path)
 
     async def watch(self, *_: Any, **__: Any) -> AsyncGenerator[JsonObject, None]:

@@ -176,6 +176,10 @@ spec:
           value: {{ ($root.Values.history).sizeMiB | default 128 | int | quote }}
         - name: COUNTERSIGN_HISTORY_SECRETS
           value: {{ ne (toString ($root.Values.history).secrets) "false" | quote }}
+        - name: COUNTERSIGN_STORED_LOG
+          value: {{ ne (toString ($root.Values.decisionLog).stored) "false" | quote }}
+        - name: COUNTERSIGN_STORED_LOG_MIB
+          value: {{ ($root.Values.decisionLog).sizeMiB | default 16 | int | quote }}
         - name: COUNTERSIGN_LOG_LEVEL
           value: {{ $root.Values.logLevel | quote }}
         # By its family the process knows at which addresses to listen.

@@ -24,6 +24,8 @@ rules:
   resources: [protectedenvironments]
   resourceNames: [default]
   verbs: [patch]
+# --- The stored decision log: it adds its own records, and deletes expired segments.
+- {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, create, update, delete]}
 # --- The label `protected` on namespaces.
 - apiGroups: [""]
   resources: [namespaces]
@@ -178,6 +180,7 @@ rules:
   - protectedenvironments.kube-countersign.dev
   - changerequests.kube-countersign.dev
   - approvals.kube-countersign.dev
+  - decisionlogsegments.kube-countersign.dev
   verbs: [update]
 # --- Targets, to see that they are gone (CRDs and our own kinds stand above; the kinds that environments list are in
 # countersign-webhook-listed).

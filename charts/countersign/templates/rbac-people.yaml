@@ -26,6 +26,7 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, reviewers, protectedenvironments, changerequests, approvals]
   verbs: [get, list, watch]
+- {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, watch]}
 ---
 # For those who run agents: they say who is one, and whose. Taking an identity away again is held back as docs/rules.md says.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,4 +1,4 @@
-# The webhook reads what it decides by, and creates ChangeRequests. It deletes nothing.
+# The webhook reads what it decides by, creates ChangeRequests, and stores its log. It deletes nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -16,6 +16,8 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [create, patch]
+# The stored decision log. Its oldest segments are overwritten, so that needs no deletion.
+- {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, create, update]}
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]

@@ -8,6 +8,7 @@ field validation.
 from collections.abc import Mapping
 from typing import Any, Final
 
+from countersign.api import log_segment
 from countersign.api.names import GROUP, VERSION
 from countersign.api.v1alpha1 import KINDS, Kind
 from countersign.api.v1alpha1.base import PATTERN_HINTS, build_validation_rule
@@ -29,15 +30,36 @@ _GITOPS_ANNOTATIONS: Final = {
 
 def build_crds() -> list[Schema]:
     """Return the CRD manifests. The chart installs them, and the operator keeps them up to date."""
-    return [_build_crd(kind) for kind in KINDS]
+    return [_build_model_crd(kind) for kind in KINDS]
 
 
-def _build_crd(kind: Kind) -> Schema:
+def _build_model_crd(kind: Kind) -> Schema:
+    names = {"shortNames": [kind.short], "categories": [_CATEGORY]}
+    return _build_crd(kind.kind, kind.plural, _build_crd_version(kind), names)
+
+
+def build_log_segment_crd() -> Schema:
+    """The operator creates this CRD, and the chart lacks it. A running Countersign denies new CRDs
+    in its API group to everybody else, so a GitOps tool could not apply an upgrade that adds one.
+
+    It is in no category, because `kubectl get countersign` should not list hundreds of segments.
+    """
+    version = {
+        "name": VERSION,
+        "served": True,
+        "storage": True,
+        "schema": {"openAPIV3Schema": log_segment.SCHEMA},
+        "additionalPrinterColumns": list(log_segment.COLUMNS),
+    }
+    return _build_crd(log_segment.KIND, log_segment.PLURAL, version, {})
+
+
+def _build_crd(kind: str, plural: str, version: Schema, further_names: Schema) -> Schema:
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {
-            "name": kind.crd_name,
+            "name": f"{plural}.{GROUP}",
             "annotations": dict(_GITOPS_ANNOTATIONS),
             "labels": {
                 "app.kubernetes.io/name": "countersign",
@@ -47,15 +69,14 @@ def _build_crd(kind: Kind) -> Schema:
         "spec": {
             "group": GROUP,
             "names": {
-                "kind": kind.kind,
-                "listKind": f"{kind.kind}List",
-                "plural": kind.plural,
-                "singular": kind.kind.lower(),
-                "shortNames": [kind.short],
-                "categories": [_CATEGORY],
+                "kind": kind,
+                "listKind": f"{kind}List",
+                "plural": plural,
+                "singular": kind.lower(),
+                **further_names,
             },
             "scope": "Cluster",
-            "versions": [_build_crd_version(kind)],
+            "versions": [version],
             "conversion": {"strategy": "None"},
         },
     }

@@ -36,6 +36,7 @@ async def _run_and_clean_up(settings: Settings) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     site = await _start_probe_server(operator)
+    storing = asyncio.create_task(context.stored_log.run(), name="stored log")
     try:
         return await _run_as_leader_until_stopped(stop, operator)
     finally:
@@ -43,6 +44,8 @@ async def _run_and_clean_up(settings: Settings) -> int:
             if extension.close:
                 extension.close()
         await operator.lease.release()
+        await _cancel_tasks_and_wait(storing)
+        await context.stored_log.stop()
         await site.cleanup()
         await operator.api.close()
 

@@ -22,6 +22,7 @@ from countersign.cache.workload_owners import create_workload_owner_resolver
 from countersign.certificates.authority import SelfSignedAuthority
 from countersign.config.client import VERSION
 from countersign.config.settings import Settings
+from countersign.decision_log.stored.writer import StoredLogWriter
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
@@ -52,6 +53,7 @@ from countersign.operator.protection.reconciler import (
     ProtectionReconciler,
 )
 from countersign.operator.reports import Notification
+from countersign.operator.stored_log import LogExpiryReconciler, build_log_stored_condition
 from countersign.operator.suspensions import SuspensionReconciler
 from countersign.operator.uninstall import UninstallHandler
 from countersign.operator.webhook_probe import WebhookHealthReconciler
@@ -93,13 +95,17 @@ def create_operator_context(
             get_collection_path(kind.resource) for kind in CONFIG_KINDS
         ],  # kopf watches these kinds, through operator/handlers.py
     )
+    stored_log = StoredLogWriter(api, clock, size_mib=settings.log_ring_mib)
     return OperatorContext(
         settings,
         api=api,
         clock=clock,
         watches=watches,
         state=WatchedState(watches, ClusterCache(settings.cluster_name, settings.page), whole=True),
-        log=StreamDecisionLog(replica=settings.replica, version=VERSION, clock=clock),
+        log=StreamDecisionLog(
+            replica=settings.replica, version=VERSION, clock=clock, copy=stored_log.add
+        ),
+        stored_log=stored_log,
     )
 
 
@@ -147,6 +153,10 @@ def build_operator(
         lambda default: build_break_glass_condition(default, operator_context.clock.now()),
         certificate.get_condition,
         owners.build_data_owners_known_condition,
+        lambda _: build_log_stored_condition(
+            enabled=settings.stored_log,
+            failure=outage.log_failure or operator_context.stored_log.get_failure(),
+        ),
         fields=lambda: {"strongerAccounts": account_tracker.format_status_lines()},
     )
     # Run the tampering reconciler before the one that repairs admission policies, so that a
@@ -169,6 +179,7 @@ def build_operator(
             operator_context.metrics,
             partial(notify, "glass"),
         ),
+        LogExpiryReconciler(operator_context.api, operator_context.clock),
     )
     definitions = CrdReconciler(operator_context.api, operator_context.clock)
     return OperatorComponents(

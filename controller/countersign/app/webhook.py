@@ -19,6 +19,7 @@ from countersign.cache.store import ClusterCache
 from countersign.certificates.serving import ServingCertificate
 from countersign.config.client import VERSION, build_api_client
 from countersign.config.settings import Settings
+from countersign.decision_log.stored.writer import StoredLogWriter
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.http.server import HttpServer
 from countersign.kube.client import KubernetesApi
@@ -38,6 +39,7 @@ class WebhookComponents:
     api_server_probe: ApiServerProbe
     metrics: PrometheusMetrics
     services: WebhookServices
+    stored_log: StoredLogWriter
 
 
 def build_webhook(settings: Settings) -> WebhookComponents:
@@ -62,10 +64,19 @@ def build_webhook(settings: Settings) -> WebhookComponents:
         "of",
         lambda: {"kube-apiserver": api.clock_ahead.total_seconds()},
     )
-    log = StreamDecisionLog(replica=settings.replica, version=VERSION, clock=clock)
+    server_clock = ServerClock(clock, lambda: api.clock_ahead)
+    stored_log = StoredLogWriter(
+        api,
+        server_clock,
+        size_mib=settings.log_ring_mib,
+        count_dropped=metrics.count_unstored_records,
+    )
+    log = StreamDecisionLog(
+        replica=settings.replica, version=VERSION, clock=clock, copy=stored_log.add
+    )
     certificate = ServingCertificate(
         api,
-        ServerClock(clock, lambda: api.clock_ahead),
+        server_clock,
         namespace=settings.namespace,
         name=settings.webhook_host,
         period=settings.certificate_every.total_seconds(),
@@ -94,6 +105,7 @@ def build_webhook(settings: Settings) -> WebhookComponents:
         api_server_probe=ApiServerProbe(api, clock),
         metrics=metrics,
         services=build_webhook_services(settings, adapters),
+        stored_log=stored_log,
     )
 
 
@@ -109,7 +121,9 @@ def run_webhook(settings: Settings) -> int:
 async def _serve_webhook(settings: Settings) -> int:
     parts = build_webhook(settings)
     app = build_webhook_app(
-        parts.services, [parts.certificate.check_readiness, parts.api_server_probe.ready]
+        parts.services,
+        [parts.certificate.check_readiness, parts.api_server_probe.ready],
+        parts.stored_log.get_failure,
     )
     web = HttpServer(app, parts.certificate.context, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET
@@ -118,6 +132,7 @@ async def _serve_webhook(settings: Settings) -> int:
         asyncio.create_task(parts.watches.run(), name="watches"),
         asyncio.create_task(parts.certificate.run(), name="certificate"),
         asyncio.create_task(parts.api_server_probe.run(), name="reach"),
+        asyncio.create_task(parts.stored_log.run(), name="stored log"),
     ]
     serving = asyncio.create_task(web.serve(sockets=[listening]), name="server")
     try:
@@ -133,6 +148,7 @@ async def _serve_webhook(settings: Settings) -> int:
         for task in background:
             task.cancel()
         await asyncio.gather(*background, return_exceptions=True)
+        await parts.stored_log.stop()
         for extension in parts.services.extensions:
             if extension.finish:
                 await extension.finish()

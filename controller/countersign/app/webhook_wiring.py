@@ -126,7 +126,9 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
 
 
 def build_webhook_app(
-    services: WebhookServices, readiness_checks: Sequence[Callable[[], str]] = ()
+    services: WebhookServices,
+    readiness_checks: Sequence[Callable[[], str]] = (),
+    get_log_failure: Callable[[], str] = str,
 ) -> FastAPI:
     metrics, extensions = services.context.metrics, services.extensions
     return create_app(
@@ -135,7 +137,7 @@ def build_webhook_app(
             build_decision_router(services.review, metrics),
             *(router for each in extensions for router in each.routers),
             build_label_router(services.labeller),
-            build_heartbeat_router(),
+            build_heartbeat_router(get_log_failure),
         ],
         metrics,
         readiness_checks=[services.review.ready, *readiness_checks],

@@ -288,6 +288,9 @@ class Settings(BaseSettings):
     history: _Switch = True
     history_secrets: _Switch = True
     history_mib: _Count = 128
+    stored_log: _Switch = True
+    """Whether the cluster stores the decision log."""
+    stored_log_mib: _Count = 16
     notifications: Path = Path("/etc/countersign/notifications")
     """The folder with the recipients' notification URLs, one file for each recipient."""
     replica: str = "local"
@@ -345,6 +348,13 @@ class Settings(BaseSettings):
             f"system:serviceaccount:{self.namespace}:countersign-page",
             self.page_keys_last,
         )
+
+    @property
+    def log_ring_mib(self) -> int:
+        """The size of the stored decision log, or 0 if it is off."""
+        if not self.stored_log:
+            return 0
+        return self.stored_log_mib
 
     @property
     def webhook_host(self) -> str:

@@ -290,7 +290,7 @@ def _check_record(
         if type(members.get(key)) is not kind:
             return f"A record lacks {key!r}. It begins with {render_canonical_json(members)[:60]}"
     process, stated = f"{members['replica']}/{members['process']}", members["hash"]
-    if _has_valid_hash(members):
+    if has_valid_hash(members):
         return _check_chain_link(verification, process, members["seq"], members["prev"], stated)
     tampered_record_hashes.add(stated)
     return f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states."
@@ -331,7 +331,7 @@ def _find_chain_gaps(
             )
 
 
-def _has_valid_hash(record_fields: Json) -> bool:
+def has_valid_hash(record_fields: Json) -> bool:
     """Whether a record's content matches its `hash` field.
 
     A log collector may have written 12.0 as 12, or 12 as 12.0.

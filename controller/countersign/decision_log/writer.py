@@ -6,7 +6,7 @@ import errno
 import os
 import secrets
 import select
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from countersign.decision_log.record import ChainHead, build_process_start_record
@@ -25,7 +25,8 @@ _CHUNK_BYTES: Final = select.PIPE_BUF  # A writable pipe accepts this many bytes
 class StreamDecisionLog:
     """Implements `DecisionLog` on a file descriptor, usually a pipe.
 
-    The constructor writes the first record of the process.
+    The constructor writes the first record of the process. `copy` gets each record that was
+    written, with its chain and its line.
 
     Raises OSError if a record cannot be written. That record is then not part of the hash chain.
     """
@@ -38,7 +39,9 @@ class StreamDecisionLog:
         clock: Clock,
         descriptor: int = STDOUT,
         patience: float = WRITE_TIMEOUT_SECONDS,
+        copy: Callable[[ChainHead, Mapping[str, object], str], None] | None = None,
     ) -> None:
+        self._copy = copy
         self._descriptor = descriptor
         self._patience = patience
         self._link = ChainHead(replica=replica, process=secrets.token_hex(8))
@@ -53,6 +56,8 @@ class StreamDecisionLog:
         line, link = self._link.append(record)
         self._write_with_timeout((b"\n" if self._torn else b"") + line.encode("ascii") + b"\n")
         self._link = link
+        if self._copy is not None:
+            self._copy(link, record, line)
 
     def _write_with_timeout(self, data: bytes) -> None:
         """Write to the descriptor.

@@ -178,12 +178,13 @@ class KubernetesApi:
         response.release()
         return tuple(response.headers.getall("Warning", ()))
 
-    async def delete(self, path: str, *, uid: str = "", timeout: float = 10) -> None:
-        body = {
-            "kind": "DeleteOptions",
-            "apiVersion": "v1",
-            **({"preconditions": {"uid": uid}} if uid else {}),
-        }
+    async def delete(
+        self, path: str, *, uid: str = "", version: str = "", timeout: float = 10
+    ) -> None:
+        body: dict[str, object] = {"kind": "DeleteOptions", "apiVersion": "v1"}
+        expected = {"uid": uid, "resourceVersion": version}
+        if preconditions := {key: value for key, value in expected.items() if value}:
+            body["preconditions"] = preconditions
         await self._request_json("DELETE", path, body=body, timeout=timeout)
 
     async def watch(

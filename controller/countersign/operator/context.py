@@ -10,6 +10,7 @@ from countersign.cache.views import CachedState
 from countersign.config.client import VERSION
 from countersign.config.settings import Settings
 from countersign.decision_log.record import DecisionLog
+from countersign.decision_log.stored.writer import StoredLogWriter
 from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
 from countersign.kube.owner import ChartRole
@@ -36,6 +37,7 @@ class OperatorContext:
         watches: Informer,
         state: CachedState,
         log: DecisionLog,
+        stored_log: StoredLogWriter,
     ) -> None:
         self.settings = settings
         self.api = api
@@ -43,6 +45,7 @@ class OperatorContext:
         self.watches = watches
         self.state = state
         self.records = log
+        self.stored_log = stored_log
         self.metrics = OperatorMetrics(version=VERSION)
         self.owner = ChartRole(self.api)
         self.statuses = StatusWriter(self.api, self.clock)

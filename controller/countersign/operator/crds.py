@@ -13,7 +13,7 @@ first one's schema, or old clients lose fields.
 import logging
 from typing import Any, Final
 
-from countersign.api.crds import build_crds
+from countersign.api.crds import build_crds, build_log_segment_crd
 from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 
@@ -30,7 +30,8 @@ class CrdReconciler:
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        self._wanted = build_crds()  # built once, since pydantic is slow to generate the schemas
+        # Built once, since pydantic is slow to generate the schemas.
+        self._wanted = [*build_crds(), build_log_segment_crd()]
         self._in_sync_until = 0.0
 
     async def ensure_crds(self) -> None:

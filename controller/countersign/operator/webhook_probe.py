@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable, Collection
 from typing import Final, Protocol
 
+from countersign.api.log_segment import NOT_STORED_WARNING
 from countersign.api.names import (
     API_ROOT,
     DEFAULT_ENVIRONMENT,
@@ -49,6 +50,14 @@ def _build_not_enforcing_condition(reason: str, message: str) -> Condition:
     return Condition("InForce", holds=False, reason=reason, message=message)
 
 
+def _find_log_failure(warnings: Collection[str]) -> str:
+    """`warnings` are HTTP headers, in which the text is quoted."""
+    for warning in warnings:
+        if failure := warning.partition(NOT_STORED_WARNING)[2]:
+            return failure.removesuffix('"').replace('\\"', '"')
+    return ""
+
+
 class WebhookHealthReconciler:
     """Monitors whether the webhook is reachable. `run` probes forever, and `reconcile` reports
     changes.
@@ -75,6 +84,8 @@ class WebhookHealthReconciler:
         self._failures = 0
         self._since = ""
         self._was_in_force: bool | None = None
+        self.log_failure = ""
+        """Why the replica that answered last cannot store its decision log, or ""."""
         self.condition = _build_not_enforcing_condition(
             "NotAnsweredYet",
             "The webhook has not answered yet. If this lasts for minutes, check the pods of the Deployment countersign-webhook.",
@@ -95,6 +106,7 @@ class WebhookHealthReconciler:
         """
         try:
             warnings = await self._api.collect_dry_run_warnings(_PATH, timeout=_TIMEOUT)
+            self.log_failure = _find_log_failure(warnings)
             fault = (
                 ""
                 if any(HEARTBEAT_RESPONSE in warning for warning in warnings)

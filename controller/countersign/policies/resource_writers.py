@@ -1,5 +1,6 @@
-"""Builds the admission policy that limits who may write ChangeRequests, Approvals and the status of
-our custom resources (docs/rules.md, "Who may write what"), and who may use break-glass.
+"""Builds the admission policy that limits who may write ChangeRequests, Approvals, the stored
+decision log and the status of our custom resources (docs/rules.md, "Who may write what"), and who
+may use break-glass.
 
 Only a human with the verb `break-glass` may use it. Cluster administrators have this verb; editors
 of environments do not. The webhook checks the rest (decision/emergency.py).
@@ -8,6 +9,7 @@ of environments do not. The webhook checks the rest (decision/emergency.py).
 from collections.abc import Sequence
 from typing import Final
 
+from countersign.api import log_segment
 from countersign.api.names import (
     ANNOTATION_MEANWHILE,
     ANNOTATION_REASON,
@@ -69,7 +71,9 @@ def build_request_and_approval_write_policies(
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(
-            ResourceRule(GROUP, sorted(RECORDS), ["CREATE", "UPDATE", "DELETE"]),
+            ResourceRule(
+                GROUP, sorted([*RECORDS, log_segment.PLURAL]), ["CREATE", "UPDATE", "DELETE"]
+            ),
             ResourceRule(GROUP, ["protectedenvironments", *statuses], ["CREATE", "UPDATE"]),
         ),
         "variables": [
@@ -86,6 +90,14 @@ def build_request_and_approval_write_policies(
             build_variable("same", _build_spec_and_metadata_unchanged_cel()),
         ],
         "validations": [
+            build_validation(
+                join_with_or(
+                    negate(build_resource_in_cel([log_segment.PLURAL])),
+                    by_operator,
+                    join_with_and(by_webhook, negate(build_operation_in_cel("DELETE"))),
+                ),
+                "Only Countersign writes and deletes the stored decision log. To read it, run `kubectl countersign log show --stored`.",
+            ),
             build_validation(
                 join_with_or(negate(request), negate(build_operation_in_cel("CREATE")), by_webhook),
                 "Only Countersign's webhook creates ChangeRequests, when it denies a change that requires approval. To request approval, run the command that makes the change.",

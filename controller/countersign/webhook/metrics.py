@@ -59,6 +59,12 @@ class PrometheusMetrics:
             "Requests denied because the decision log could not be written.",
             registry=self._registry,
         )
+        self._unstored = Counter(
+            "countersign_stored_log_dropped_total",
+            "Records that the webhook has left out of the stored decision log because of a limit, by share.",
+            ["share"],
+            registry=self._registry,
+        )
         self._would_deny = Counter(
             "countersign_would_refuse_total",
             "Changes allowed only because an environment is in Audit mode, by environment. Without dry runs.",
@@ -107,6 +113,9 @@ class PrometheusMetrics:
 
     def count_decision_log_failure(self) -> None:
         self._unrecorded.inc()
+
+    def count_unstored_records(self, share: str, count: int) -> None:
+        self._unstored.labels(share).inc(count)
 
     def count_rule_denial(self, rule: str) -> None:
         self._by_rule.labels(rule).inc()

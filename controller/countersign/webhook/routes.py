@@ -7,6 +7,7 @@ functions. Features add /history and /authorize.
 
 import logging
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from http import HTTPStatus
 from typing import Final, Protocol
@@ -14,6 +15,7 @@ from typing import Final, Protocol
 from fastapi import APIRouter, Response
 from fastapi import Request as HttpRequest
 
+from countersign.api.log_segment import NOT_STORED_WARNING
 from countersign.api.names import AGENT_RULES_PATH, HEARTBEAT, HEARTBEAT_RESPONSE
 from countersign.decision import denial
 from countersign.decision.request import Request
@@ -26,10 +28,12 @@ from countersign.http.review_route import (
 )
 from countersign.policies.label_webhook import PATH as LABEL
 from countersign.policies.objects import REVOCATION_PATH
+from countersign.presentation.printable import sanitize_line
 from countersign.webhook.labelling import Labeller
 
 PATH: Final = "/validate"
 DECISION_SECONDS: Final = 8.0
+_MAX_FAILURE_LENGTH: Final = 1000
 
 _log: Final = logging.getLogger(__name__)
 
@@ -82,7 +86,8 @@ def build_label_router(labeller: Labeller) -> APIRouter:
     return router
 
 
-def build_heartbeat_router() -> APIRouter:
+def build_heartbeat_router(get_log_failure: Callable[[], str] = str) -> APIRouter:
+    """`get_log_failure` says why this replica cannot store its decision log, or returns ""."""
     router = create_admission_review_router()
 
     @router.post(f"/{HEARTBEAT}")
@@ -92,11 +97,13 @@ def build_heartbeat_router() -> APIRouter:
         This is not a decision: nothing is recorded, and only dry runs are allowed.
         """
         review = decode_admission_review(await request.body())
-        answer = (
-            AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED, warnings=(HEARTBEAT_RESPONSE,))
-            if review.dry_run
-            else denial.deny_on_internal_error("only dry runs are answered here.")
-        )
+        warnings = [HEARTBEAT_RESPONSE]
+        if failure := get_log_failure():
+            # The API server discards a warning with a control character.
+            warnings.append(NOT_STORED_WARNING + sanitize_line(failure)[:_MAX_FAILURE_LENGTH])
+        answer = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED, warnings=tuple(warnings))
+        if not review.dry_run:
+            answer = denial.deny_on_internal_error("only dry runs are answered here.")
         return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, answer))
 
     return router

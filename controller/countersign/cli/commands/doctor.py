@@ -74,6 +74,7 @@ _RETRY_REMEDY: Final = "run doctor again in a few seconds"
 _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
+    "WritesFail": f"exempt Countersign from the policy or quota named above, or repair its permissions with helm upgrade: {MANUAL}decision-log.md#the-stored-log",
     "Held": _RETRY_REMEDY,
     "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#what-the-operator-cannot-see",
 }
@@ -245,7 +246,7 @@ def collect_findings(
         *check_agents_access_to_gitops_secrets(agents, service_accounts or ()),
         *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
-        check_log_collector(collectors, own_namespace),
+        check_log_collector(collectors, objects),
     ]
     return _drop_consequences(findings, is_operator_down=bool(operator))
 

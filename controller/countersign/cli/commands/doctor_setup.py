@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final
 
+from countersign.api.log_segment import LOG_STORED
 from countersign.api.names import GROUP, MANUAL
 from countersign.api.views import EnvironmentView, read_environment
 from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
@@ -241,19 +242,26 @@ def check_pods_ready(deployments: Iterable[JsonObject], own_namespace: str) -> I
         )
 
 
-def check_log_collector(daemon_sets: Sequence[JsonObject] | None, own_namespace: str) -> Finding:
+def check_log_collector(
+    daemon_sets: Sequence[JsonObject] | None, objects: ClusterObjects
+) -> Finding:
     """Checks whether a log collector could pick up the decision log.
 
     Log collectors have many names, but all of them mount the same directories of the nodes.
     """
+    own_namespace = objects.own_namespace
     remedy = f"send the logs of the pods in namespace {own_namespace} to a log store: {MANUAL}operations.md#ship-the-decision-log"
+    found = [get_namespaced_name(each) for each in daemon_sets or () if _is_log_collector(each)]
+    if not found and any(map(_reports_log_stored, objects.environments)):
+        return Finding(
+            FindingState.OK, f"To keep the decision log beyond the cluster's limits, {remedy}"
+        )
     if daemon_sets is None:
         return Finding(
             FindingState.CHECK,
             "You do not have permission to list DaemonSets, so it is unknown whether a log collector saves the decision log.",
             remedy,
         )
-    found = [get_namespaced_name(each) for each in daemon_sets if _is_log_collector(each)]
     if not found:
         return Finding(
             FindingState.CHECK,
@@ -264,6 +272,10 @@ def check_log_collector(daemon_sets: Sequence[JsonObject] | None, own_namespace:
         FindingState.OK,
         f"The nodes' logs are collected by {format_truncated_list(found, MAX_NAMES_LISTED)}. Check that they include the namespace {own_namespace}.",
     )
+
+
+def _reports_log_stored(environment: JsonObject) -> bool:
+    return read_environment(environment).conditions.get(LOG_STORED).status == "True"
 
 
 def _is_log_collector(daemon_set: JsonObject) -> bool:

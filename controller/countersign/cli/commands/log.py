@@ -1,5 +1,5 @@
-"""`countersign log show|verify [FILE|-]`: read a decision log, and find changed or missing records
-in it.
+"""`countersign log show|verify [FILE|-|--stored]`: read a decision log, and find changed or missing
+records in it.
 """
 
 import argparse
@@ -7,26 +7,43 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import BinaryIO, Final, TypeVar
+from typing import Any, BinaryIO, Final, TypeVar
 
 from countersign.api.names import GROUP, MANUAL
-from countersign.cli.arguments import build_parser_without_kubectl_flags, parse_since_argument
-from countersign.cli.kubectl import Kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_since_argument
+from countersign.cli.commands.log_stored import (
+    describe_completeness,
+    describe_unstopped_processes,
+    fetch_stored_log,
+)
+from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import open_log_as_text, read_log_entries
+from countersign.decision_log.filters import RecordFilter
 from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
 from countersign.decision_log.record import HashChain, LogVerification, verify_log
+from countersign.decision_log.stored.verification import verify_stored_log
 from countersign.decision_log.witness_formats import extract_witnesses
 from countersign.decision_log.witnesses import Witness, find_checkpoints_contradicting_log
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import render_canonical_json
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_line
 
 _MAX_ERRORS_SHOWN: Final = 20
 _PROGRESS_DELAY_SECONDS: Final = 2.0
 """Progress is shown once reading has taken this many seconds."""
+
+_SHOW_EXAMPLES: Final = """\
+  {program} log show --since 24h                  what the cluster has stored of the last day
+  {program} log show --agent kiro -n payments     what one agent did in one namespace
+  {program} log show --stored -o json             whole records, for a script
+  {program} log show decisions.log                a log that you have shipped
+"""
 
 T = TypeVar("T")
 
@@ -46,8 +63,31 @@ def log_command(arguments: Sequence[str]) -> int:
 
 def show_command(arguments: Sequence[str]) -> int:
     """Exits with status 2 if the input has no decision record."""
+    options = _parse_show_arguments(arguments)
+    wanted = RecordFilter(options.agent, options.namespace, options.change_request)
+    render = render_canonical_json if options.output else format_record
+    terminal = Terminal()
+
+    def print_records(log_lines: Iterable[str]) -> None:
+        records = read_records(log_lines, options.since, on_unreadable=warn_of_unreadable_lines)
+        for record in filter(wanted.matches, records):
+            terminal.print_line(sanitize_line(render(record)))
+
+    try:
+        if options.stored or (options.file is None and sys.stdin.isatty()):
+            _show_stored_log(build_kubectl(options), print_records)
+        else:
+            read_log(options.file or "-", print_records, quiet=sys.stdout.isatty())
+    except NoRecordError as error:
+        return print_and_return_status(2, str(error))
+    return 0
+
+
+def _parse_show_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     parser = _build_log_parser(
-        "show", "Show the webhook's decision log, one decision per line. Times are in UTC."
+        "show",
+        "Show the decision log, one record per line. At a terminal, and without a file, it is the log that the cluster has stored. Times are in UTC.",
+        _SHOW_EXAMPLES,
     )
     parser.add_argument(
         "--since",
@@ -56,20 +96,47 @@ def show_command(arguments: Sequence[str]) -> int:
         metavar="TIME",
         help="show only records newer than this, such as 90m, 24h or 7d",
     )
-    options = parser.parse_args(arguments)
-    terminal = Terminal()
+    _keep_abbreviation(parser, "--s", "since", type=parse_since_argument)
+    parser.add_argument(
+        "--agent", default="", metavar="NAME", help="show only the records of this agent"
+    )
+    parser.add_argument(
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        help="show only requests for this namespace and the objects in it",
+    )
+    parser.add_argument(
+        "--change-request",
+        default="",
+        metavar="NAME",
+        help="show only the denials, approvals and uses of this change request",
+    )
+    parser.add_argument(
+        "-o",
+        "--output",
+        choices=["json"],
+        type=str.lower,
+        help="print whole records, as one JSON object per line",
+    )
+    return parser.parse_args(arguments)
 
-    def print_records(log_lines: Iterable[str]) -> None:
-        for record in read_records(
-            log_lines, options.since, on_unreadable=warn_of_unreadable_lines
-        ):
-            terminal.print_line(sanitize_line(format_record(record)))
 
-    try:
-        read_log(options.file, print_records, quiet=sys.stdout.isatty())
-    except NoRecordError as error:
-        return print_and_return_status(2, str(error))
-    return 0
+def _show_stored_log(
+    cluster: KubectlClient, print_records: Callable[[Iterable[str]], None]
+) -> None:
+    log = fetch_stored_log(cluster, SystemClock().now())
+    with suppress(NoRecordError):  # Damaged segments have no records, and are reported below
+        print_records(log.read_lines())
+    notes = Terminal(sys.stderr)
+    if log.faults:
+        notes.print_line(
+            f"Stored records were changed or are missing. For details, run: {get_program_name()} log verify --stored"
+        )
+        return
+    for sentence in describe_completeness(log):
+        notes.print_line(sentence)
 
 
 def warn_of_unreadable_lines(line_count: int) -> None:
@@ -79,17 +146,27 @@ def warn_of_unreadable_lines(line_count: int) -> None:
     )
 
 
-def _build_log_parser(name: str, description: str) -> argparse.ArgumentParser:
-    parser = build_parser_without_kubectl_flags(f"log {name}", description)
+def _build_log_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
+    parser = build_command_parser(f"log {name}", description, examples)
     parser.allow_abbrev = True  # keep accepting abbreviated flags, as released versions do
-    parser.add_argument(
+    source = parser.add_mutually_exclusive_group()
+    source.add_argument(
         "file",
         nargs="?",
-        default="-",
         metavar="FILE",
         help="the log of one or more webhook replicas, from `kubectl logs` or a log store, optionally compressed; - for standard input",
     )
+    source.add_argument(
+        "--stored",
+        action="store_true",
+        help="read the log that the cluster has stored, of all past and present replicas",
+    )
     return parser
+
+
+def _keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **how: Any) -> None:
+    """Accepts an abbreviation that released versions accept, although newer flags begin with it."""
+    parser.add_argument(flag, dest=dest, default=argparse.SUPPRESS, help=argparse.SUPPRESS, **how)
 
 
 def verify_command(arguments: Sequence[str]) -> int:
@@ -98,7 +175,7 @@ def verify_command(arguments: Sequence[str]) -> int:
     """
     parser = _build_log_parser(
         "verify",
-        "Verify the hash chain of the webhook's decision log (its standard output), to detect changed or missing records.",
+        "Verify the hash chain of the decision log, to detect changed or missing records.",
     )
     parser.add_argument(
         "--rotated",
@@ -116,29 +193,58 @@ def verify_command(arguments: Sequence[str]) -> int:
         metavar="PREFIX",
         help="ignored; accepted so that existing scripts keep working",
     )
+    _keep_abbreviation(parser, "--a", "against")
+    _keep_abbreviation(parser, "--re", "replicas")
     options = parser.parse_args(arguments)
+    cluster = build_kubectl(options)
     try:
-        witnesses = _read_witnesses(options.against)
-        result = read_log(options.file, verify_log)
+        witnesses = _read_witnesses(options.against, cluster)
+        if options.stored:
+            return _verify_stored_log(cluster, witnesses)
+        result = read_log(options.file or "-", verify_log)
     except CountersignError as error:
         return print_and_return_status(2, str(error))
-    if options.against and not witnesses:
-        return print_and_return_status(
-            2,
-            f"{options.against} refers to no record of a decision log. Pass change requests or the API server's audit log to --against, as JSON or CSV, not as YAML or a table. "
-            f"An audit log must have the annotations of requests that Countersign decided: {MANUAL}operations.md#compare-with-the-audit-log",
-        )
     return _print_log_verification_result(result, witnesses, is_complete_log=not options.rotated)
 
 
-def _read_witnesses(source: str | None) -> list[Witness]:
+def _verify_stored_log(cluster: KubectlClient, witnesses: Sequence[Witness]) -> int:
+    """Raises CountersignError."""
+    log = fetch_stored_log(cluster, SystemClock().now())
+    result = verify_stored_log(log, witnesses)
+    if result.faults:
+        _print_errors(result.faults)
+        return print_and_return_status(
+            1,
+            f"Verification failed, because stored records were changed or deleted: {_pluralize(len(result.faults), 'error')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
+        )
+    terminal = Terminal()
+    terminal.print_line(
+        f"{_pluralize(result.records, 'stored record')} of {_pluralize(len(log.all.processes), 'process')} verified: no record was changed or deleted."
+    )
+    for sentence in (*describe_completeness(log), *describe_unstopped_processes(log, cluster)):
+        terminal.print_line(sanitize_line(sentence))
+    if witnesses:
+        terminal.print_line(
+            f"{result.confirmed} of {len(witnesses)} witnesses (from --against) confirm a stored record. None contradicts one."
+        )
+    return 0
+
+
+def _read_witnesses(source: str | None, cluster: KubectlClient) -> list[Witness]:
     """Raises CountersignError."""
     if not source:
         return []
     if source == "cluster":
-        requests = Kubectl().run_text("get", f"changerequests.{GROUP}", "-o", "json")
-        return list(extract_witnesses([requests]))
-    return read_log(source, lambda entries: list(extract_witnesses(entries)))
+        requests = cluster.run_text("get", f"changerequests.{GROUP}", "-o", "json")
+        witnesses = list(extract_witnesses([requests]))
+    else:
+        witnesses = read_log(source, lambda entries: list(extract_witnesses(entries)))
+    if not witnesses:
+        raise CountersignError(
+            f"{source} refers to no record of a decision log. Pass change requests or the API server's audit log to --against, as JSON or CSV, not as YAML or a table. "
+            f"An audit log must have the annotations of requests that Countersign decided: {MANUAL}operations.md#compare-with-the-audit-log",
+        )
+    return witnesses
 
 
 def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet: bool = False) -> T:
@@ -150,7 +256,7 @@ def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet:
     """
     if file == "-" and sys.stdin.isatty():
         raise CountersignError(
-            "No log was given. Specify a file, or pipe the log into this command: kubectl logs ... | countersign log ..."
+            "No log was given. Specify a file, or pipe the log into this command. For the log that the cluster has stored, use `log verify --stored`, or pipe in `log show --stored -o json`."
         )
     try:
         stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # The `with` statement below closes this file

@@ -1,0 +1,104 @@
+"""`countersign log show|verify --stored`: fetches the stored log, and says how complete it is."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Final
+from urllib.parse import urlencode
+
+from countersign.api.log_segment import COLLECTION
+from countersign.api.names import MANUAL
+from countersign.cli.kubectl import KubectlClient, KubectlError, list_if_allowed
+from countersign.cli.program_name import get_program_name
+from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog
+from countersign.kube.document import JsonObject, get_list, get_name, get_string
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import render_time
+from countersign.kube.words import format_truncated_list
+
+_PAGE_SIZE: Final = 250
+_MAX_REPLICAS_LISTED: Final = 6
+
+
+def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
+    """Raises CountersignError if the cluster has none."""
+    try:
+        log = StoredLog(_list_segments(cluster), now)
+    except KubectlError as error:
+        if not error.is_not_found:
+            raise
+        raise CountersignError(
+            "This cluster stores no decision log, because Countersign is not installed there, or is an older version. "
+            f"Check the context, or pass a log file: {MANUAL}operations.md#read-and-verify-the-decision-log"
+        ) from None
+    if log.is_empty:
+        raise CountersignError(
+            f"The cluster has stored no decision log in the last 30 days. To see whether storing works, run: {get_program_name()} doctor"
+        )
+    return log
+
+
+def _list_segments(cluster: KubectlClient) -> Iterator[JsonObject]:
+    """All pages of a list show the same moment, so a chain that grows meanwhile stays whole."""
+    following = ""
+    while True:
+        query = urlencode({"limit": _PAGE_SIZE, "continue": following})
+        page = cluster.send_raw_request("get", f"{COLLECTION}?{query}")
+        yield from get_list(page, "items")
+        following = get_string(page, "metadata", "continue")
+        if not following:
+            return
+
+
+def describe_completeness(log: StoredLog) -> Iterator[str]:
+    """Says from when on no record is missing. The log must have been read."""
+    since = _find_complete_since(log.all)
+    if since is not None:
+        yield f"The stored log is complete since {render_time(since)}."
+    if log.all.dropped:
+        yield f"Before that, {log.all.dropped} of its records were dropped, because they came too fast, were too long, or could not be written."
+    reserved_since = _find_complete_since(log.reserved)
+    if reserved_since is not None and (since is None or reserved_since < since):
+        yield f"Approvals, their first uses, break-glass and suspensions are complete since {render_time(reserved_since)}."
+    if log.reserved.dropped:
+        yield f"The reserved share has dropped {log.reserved.dropped} of these."
+
+
+def _find_complete_since(share: ShareReader) -> datetime | None:
+    return share.dropped_until or share.since
+
+
+def describe_unstopped_processes(log: StoredLog, cluster: KubectlClient) -> Iterator[str]:
+    """Names the processes that may have lost their last records. The log must have been read."""
+    processes = list(log.all.processes.values())
+    newest = {each.replica: each for each in processes}
+    running = _list_running_pods(cluster)
+    unknown = []
+    for process in processes:
+        if process.stopped:
+            continue
+        if process is not newest[process.replica] or (running and process.replica not in running):
+            yield _describe_killed(process)
+        elif not running:
+            unknown.append(process.replica)
+    if unknown:
+        replicas = format_truncated_list(unknown, _MAX_REPLICAS_LISTED)
+        yield f"These replicas still run, or were killed and may have lost their last five seconds: {replicas}."
+
+
+def _describe_killed(process: ProcessProgress) -> str:
+    return (
+        f"{process.replica} was killed, or could not write when it stopped. It stored its last records at {render_time(process.time)}. "
+        "Unless its writes were failing, it lost at most its last five seconds."
+    )
+
+
+def _list_running_pods(cluster: KubectlClient) -> Sequence[str]:
+    """Returns nothing if the user may not list pods."""
+    pods = list_if_allowed(
+        cluster,
+        "pods",
+        "--all-namespaces",
+        "--selector=app.kubernetes.io/part-of=countersign",
+        "--field-selector=status.phase=Running",
+    )
+    return [get_name(pod) for pod in pods or ()]

@@ -1,0 +1,36 @@
+"""Selects the records of one agent, namespace or change request."""
+
+from dataclasses import dataclass
+
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+
+
+@dataclass(frozen=True, slots=True)
+class RecordFilter:
+    """A record must match each field that is not empty."""
+
+    agent: str = ""
+    """The name of an AgentIdentity, or an agent's username."""
+    namespace: str = ""
+    change_request: str = ""
+
+    def matches(self, record: JsonObject) -> bool:
+        if self.agent and self.agent not in _list_agent_names(record):
+            return False
+        if self.namespace and self.namespace != _get_namespace(record):
+            return False
+        return self.change_request in ("", get_string(record, "changeRequest"))
+
+
+def _list_agent_names(record: JsonObject) -> list[str]:
+    if agents := get_list(record, "agents"):
+        return [*agents, get_string(record, "user")]
+    return [get_string(record, "suspension", "agent")]
+
+
+def _get_namespace(record: JsonObject) -> str:
+    # Records of the authorizer's denials have the field `access` instead of `target`.
+    target = get_mapping(record, "target") or get_mapping(record, "access")
+    if get_string(target, "resource") == "namespaces":
+        return get_string(target, "name")
+    return get_string(target, "namespace")

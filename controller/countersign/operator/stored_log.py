@@ -1,0 +1,80 @@
+"""Deletes the expired segments of the stored decision log, and reports whether it is being stored."""
+
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import Final
+
+from countersign.api.log_segment import COLLECTION, LOG_STORED, RETENTION
+from countersign.decision.snapshot import Snapshot
+from countersign.decision_log.stored.ring import list_segment_metadata
+from countersign.decision_log.stored.segment import Segment, parse_segment
+from countersign.decision_log.stored.shares import Share
+from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
+from countersign.kube.document import JsonObject, get_name
+from countersign.kube.errors import MalformedObjectError
+from countersign.operator.reports import Condition
+
+_INTERVAL: Final = timedelta(hours=1)
+_MAX_DELETIONS: Final = 50
+"""For each share in one pass, so that the reconcilers after this one do not wait long."""
+
+
+class LogExpiryReconciler:
+    def __init__(self, api: Api, clock: Clock) -> None:
+        self._api = api
+        self._clock = clock
+        self._due: datetime | None = None
+
+    async def reconcile(self, _: Snapshot) -> None:
+        """Raises ApiError."""
+        now = self._clock.now()
+        if self._due is not None and now < self._due:
+            return
+        self._due = now + _INTERVAL
+        for share in Share:
+            # The CRD does not exist yet, or a writer has just reused the oldest slot.
+            with suppress(NotFoundError, ConflictError):
+                if await self._delete_expired(share, now) == _MAX_DELETIONS:
+                    self._due = None
+
+    async def _delete_expired(self, share: Share, now: datetime) -> int:
+        """Deletes from the oldest segment on, so that the chain never has a gap. Returns how many
+        segments it has deleted.
+        """
+        documents = await list_segment_metadata(self._api, share)
+        if not documents:
+            return 0
+        newest = await self._read(documents[-1])
+        overwritten = newest.overwritten if newest else 0
+        deleted = 0
+        for document in documents[:_MAX_DELETIONS]:
+            segment = await self._read(document)
+            if segment is None:
+                continue
+            if segment.number > overwritten and now + _INTERVAL - segment.since < RETENTION:
+                break
+            await self._api.delete(f"{COLLECTION}/{segment.name}", version=segment.version)
+            deleted += 1
+        return deleted
+
+    async def _read(self, metadata: JsonObject) -> Segment | None:
+        """Returns None for a damaged segment, which stays as evidence until the ring reuses its slot."""
+        document = await self._api.get(f"{COLLECTION}/{get_name(metadata)}")
+        try:
+            return parse_segment(document)
+        except MalformedObjectError:
+            return None
+
+
+def build_log_stored_condition(*, enabled: bool, failure: str) -> Condition:
+    """`failure` says why the webhook or the operator cannot store its records, or is ""."""
+    if not enabled:
+        message = "The decision log is not stored in the cluster, because the chart's value decisionLog.stored is false."
+        return Condition(LOG_STORED, holds=None, reason="Disabled", message=message)
+    if failure:
+        message = f"The decision log is not being stored, so it is lost with the pods. Remove the cause: {failure}"
+        return Condition(LOG_STORED, holds=False, reason="WritesFail", message=message)
+    message = (
+        "The decision log is stored in the cluster: no replica has reported a lasting failure."
+    )
+    return Condition(LOG_STORED, holds=True, reason="Stored", message=message)

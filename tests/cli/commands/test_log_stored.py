@@ -1,0 +1,155 @@
+"""`countersign log show|verify --stored`, with a kubectl that answers from files."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from countersign.__main__ import main
+from countersign.api.log_segment import COLLECTION
+from countersign.kube.clock import SystemClock
+from tests.support.fake_kubectl import install_kubectl_script
+from tests.support.stored_log import LoggingProcess
+from tests.support.world import InMemoryCluster
+
+
+@pytest.fixture
+def world():
+    return InMemoryCluster(SystemClock().now() - timedelta(days=1))
+
+
+@pytest.fixture
+def run(world, tmp_path, monkeypatch, capsys):
+    """Runs `log`. The segments come in two pages, and `pods` are the pods that run."""
+    script = f"""echo "$@" >> {tmp_path}/calls
+case "$*" in
+*continue=more*) cat {tmp_path}/second ;;
+*decisionlogsegments*) cat {tmp_path}/first ;;
+*pods*) cat {tmp_path}/pods ;;
+*) echo '{{}}' ;;
+esac"""
+    install_kubectl_script(tmp_path, monkeypatch, script)
+
+    def run(command, pods=()):
+        segments = world.list_collection(COLLECTION)
+        answers = {
+            "first": {"items": segments[:1], "metadata": {"continue": "more"}},
+            "second": {"items": segments[1:]},
+            "pods": {"items": [{"metadata": {"name": name}} for name in pods]},
+        }
+        for name, answer in answers.items():
+            (tmp_path / name).write_text(json.dumps(answer))
+        return main(["log", *command.split()]), *capsys.readouterr()
+
+    return run
+
+
+@pytest.fixture
+async def webhook(world):
+    process = LoggingProcess(world)
+    shop = {"resource": "namespaces", "name": "shop"}
+    process.deny(agents=["kiro"], user="sa:kiro", target=shop, changeRequest="delete-shop")
+    process.accept_approval("delete-shop", user="bob")
+    process.deny(agents=["fixer"], target={"resource": "services", "namespace": "shop"})
+    process.deny(agents=["kiro"], user="sa:kiro", access={"namespace": "other"})
+    process.log(suspension={"agent": "kiro"})
+    await process.writer.flush()
+    return process
+
+
+@pytest.mark.parametrize(
+    ("flags", "numbers"),
+    [
+        ("", [0, 1, 2, 3, 4]),
+        ("--agent kiro", [0, 3, 4]),
+        ("--agent sa:kiro", [0, 3]),
+        ("--agent bob", []),
+        ("-n shop", [0, 2]),
+        ("--namespace other", [3]),
+        ("--change-request delete-shop", [0, 1]),
+        ("--agent kiro -n shop", [0]),
+        ("--since 1h", []),
+        ("--s 2d", [0, 1, 2, 3, 4]),
+    ],
+)
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_filters_select_whole_records(run, webhook, tmp_path, flags, numbers, is_stored):
+    file = tmp_path / "decisions.log"
+    file.write_text("\n".join(webhook.lines))
+    status, out, _ = run(f"show {'--stored' if is_stored else file} -o json {flags}")
+    assert status == 0
+    assert list(map(json.loads, out.splitlines())) == [
+        json.loads(webhook.lines[number]) for number in numbers
+    ]
+
+
+def test_show_at_a_terminal_reads_the_stored_log_of_the_chosen_context(
+    run, webhook, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    status, out, err = run("show --context prod")
+    assert (status, len(out.splitlines())) == (0, 5)
+    assert err.startswith("The stored log is complete since ")
+    assert "--context=prod" in (tmp_path / "calls").read_text()
+
+
+def test_json_output_verifies_as_a_file(run, webhook, tmp_path):
+    (tmp_path / "saved").write_text(run("show --stored -o json")[1])
+    assert run(f"verify {tmp_path}/saved")[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("pods", "words"),
+    [
+        (["webhook-a"], None),
+        (["webhook-b"], "webhook-a was killed"),
+        ([], "These replicas still run, or were killed"),
+    ],
+)
+def test_verify_names_a_killed_pod_and_passes(run, webhook, pods, words):
+    status, out, _ = run("verify --stored", pods)
+    verified, _complete, *rest = out.splitlines()
+    assert status == 0
+    assert verified.startswith("5 stored records of 1 process verified")
+    assert [line[: len(words)] for line in rest] == ([words] if words else [])
+
+
+@pytest.mark.parametrize("is_stopped", [True, False])
+async def test_verify_tells_a_crash_from_a_stop_of_a_restarted_container(
+    run, world, webhook, is_stopped
+):
+    if is_stopped:
+        await webhook.writer.stop()
+    restarted = LoggingProcess(world, process="second")
+    restarted.deny()
+    await restarted.writer.flush()
+    assert ("was killed" in run("verify --stored", ["webhook-a"])[1]) != is_stopped
+
+
+async def test_commands_say_since_when_each_share_is_complete(run, world, webhook):
+    world.now += timedelta(hours=1)
+    webhook.log(user="x" * 30_000)
+    await webhook.writer.flush()
+    status, out, _ = run("verify --stored")
+    assert status == 0
+    assert "Before that, 1 of its records were dropped" in out
+    assert "break-glass and suspensions are complete since" in out
+
+
+def test_changed_segment_fails_verify_and_show_warns(run, world, webhook):
+    world.objects[f"{COLLECTION}/all-0"]["spec"]["data"] = "AAAA"
+    status, _, err = run("verify --stored")
+    assert (status, "Segment all-0 was changed" in err) == (1, True)
+    status, out, err = run("show --stored")
+    assert (status, len(out.splitlines())) == (0, 2)
+    assert "log verify --stored" in err
+    assert "complete" not in err
+
+
+@pytest.mark.parametrize("command", ["show", "verify"])
+def test_missing_log_is_an_error_with_a_remedy(run, command, tmp_path, monkeypatch):
+    status, _, err = run(f"{command} --stored")
+    assert (status, "doctor" in err) == (2, True)
+    install_kubectl_script(tmp_path, monkeypatch, "echo 'Error from server (NotFound)' >&2; exit 1")
+    status, _, err = run(f"{command} --stored")
+    assert (status, "older version" in err) == (2, True)
