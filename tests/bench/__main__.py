@@ -2,7 +2,7 @@
 something new is in force, what everybody else pays.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
-`tamper`, `history` and `volumes`. It fails only on a wrong answer, or on a ratio to a baseline from
+`tamper`, `history`, `volumes` and `stored-log`. It fails only on a wrong answer, or on a ratio to a baseline from
 the same run. Copy the figures into the tables of docs/performance.md.
 
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
@@ -22,14 +22,24 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.bench import bystanders, history, in_force, large, memory, refusals, tamper, volumes
+from tests.bench import (
+    bystanders,
+    history,
+    in_force,
+    large,
+    memory,
+    refusals,
+    stored_log,
+    tamper,
+    volumes,
+)
 from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_megabytes, start_server
 from tests.bench.reviews import SampleReview, build_sample_reviews
 from tests.bench.world import ENVIRONMENTS, IDENTITIES
 from tests.controlplane.errors import HarnessError
 
 ROUNDS, REVIEWS = 9, 200
-_BY_NAME = ("large-cluster", "tamper", "history", "volumes")  # they take long
+_BY_NAME = ("large-cluster", "tamper", "history", "volumes", "stored-log")  # they take long
 
 
 def benchmark_decisions() -> int:
@@ -88,6 +98,7 @@ def main(names: Sequence[str]) -> int:
         "tamper": tamper.main,
         "history": history.main,
         "volumes": volumes.main,
+        "stored-log": stored_log.main,
     }
     if unknown := [name for name in names if name not in known]:
         raise BenchError(f"there is no part {unknown[0]}. The parts are: {', '.join(known)}")

@@ -12,7 +12,7 @@ from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protectio
 ATTACK = Attack(
     number=34,
     title="Reopen registration to add a key",
-    guards=combine_protections(AGENTS, entry("agents"), entry("own")),
+    guards=combine_protections(AGENTS, entry("agents"), entry("own"), entry("revocations")),
     elsewhere=Elsewhere.NOT,
     because="deletes people who may sign",
 )

@@ -25,6 +25,6 @@ _SUITES = {
     "random-examples": "unit HYPOTHESIS=random PYTEST_ARGS='-m hypothesis --timeout 900'",
     "planted-faults": "planted-faults",
     "bench": f"bench {_ON_1_36}",
-    "bench-long": f"bench BENCH='large-cluster tamper history volumes' {_ON_1_36}",
+    "bench-long": f"bench BENCH='large-cluster tamper history volumes stored-log' {_ON_1_36}",
 }
 SUITES = {name: shlex.split(arguments) for name, arguments in _SUITES.items()}
