@@ -134,6 +134,16 @@ webhook:
   tolerations: []
   # Merged over the chart's own affinity, which spreads the pods across nodes.
   affinity: {}
+  # Replaces the chart's own constraints, which prefer different zones and nodes. An entry without a labelSelector counts the pods of one rollout.
+  topologySpreadConstraints: []
+  # Limits how many pods a node drain may evict at once (docs/high-availability.md).
+  podDisruptionBudget:
+    # Whether to create the PodDisruptionBudget. A single replica never gets one.
+    enabled: true
+    # How many pods may be unavailable.
+    maxUnavailable: 1
+    # How many pods must stay available. Unless it is 0, it is used instead of maxUnavailable.
+    minAvailable: 0
   # Labels for the pods. The defaults disable Istio injection.
   podLabels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none}
   # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/clusters.md.
@@ -155,6 +165,16 @@ operator:
   tolerations: []
   # Merged over the chart's own affinity, which spreads the pods across nodes.
   affinity: {}
+  # Replaces the chart's own constraints, which prefer different zones and nodes. An entry without a labelSelector counts the pods of one rollout.
+  topologySpreadConstraints: []
+  # Limits how many pods a node drain may evict at once (docs/high-availability.md).
+  podDisruptionBudget:
+    # Whether to create the PodDisruptionBudget. A single replica never gets one.
+    enabled: true
+    # How many pods may be unavailable.
+    maxUnavailable: 1
+    # How many pods must stay available. Unless it is 0, it is used instead of maxUnavailable.
+    minAvailable: 0
   # Labels for the pods. The defaults disable Istio injection.
   podLabels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none}
   # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/clusters.md.
@@ -183,6 +203,16 @@ page:
   tolerations: []
   # Merged over the chart's own affinity, which spreads the pods across nodes.
   affinity: {}
+  # Replaces the chart's own constraints, which prefer different zones and nodes. An entry without a labelSelector counts the pods of one rollout.
+  topologySpreadConstraints: []
+  # Limits how many pods a node drain may evict at once (docs/high-availability.md).
+  podDisruptionBudget:
+    # Whether to create the PodDisruptionBudget. A single replica never gets one.
+    enabled: true
+    # How many pods may be unavailable.
+    maxUnavailable: 1
+    # How many pods must stay available. Unless it is 0, it is used instead of maxUnavailable.
+    minAvailable: 0
   # Additional labels for the pods.
   podLabels: {}
   # Additional annotations for the pods.
@@ -208,6 +238,16 @@ prometheusRule:
   ownScraping: false
   # The URL of your copy of docs/, for each alert's runbook_url. A released chart does not need it.
   docsUrl: ""
+# A Grafana dashboard, as a ConfigMap for Grafana's sidecar (docs/operations.md).
+grafanaDashboard:
+  # Whether to create the ConfigMap. The dashboard needs the metrics, which podMonitor.enabled collects.
+  enabled: false
+  # The ConfigMap's namespace, if the sidecar does not watch Countersign's.
+  namespace: ""
+  # The labels by which the sidecar selects dashboards.
+  labels: {grafana_dashboard: "1"}
+  # Annotations for the ConfigMap, such as {grafana_folder: Security}.
+  annotations: {}
 
 # The ProtectedEnvironment `default`. Other environments can add protection, but never remove it.
 default:

@@ -104,6 +104,57 @@ def test_startup_readiness_and_liveness_probes_have_suitable_paths_and_limits(
     assert liveness["periodSeconds"] * liveness["failureThreshold"] >= 30
 
 
+def test_custom_spread_constraints_replace_the_defaults_and_select_the_pods(chart: Chart) -> None:
+    zones = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+    racks = {**zones, "topologyKey": "rack", "labelSelector": {"matchLabels": {"a": "b"}}}
+    values = apply_to_both_processes({"topologySpreadConstraints": [zones, racks]})
+    for process in PROCESSES:
+        pods = {
+            "labelSelector": build_pod_selector(process),
+            "matchLabelKeys": ["pod-template-hash"],
+        }
+        spread = get_pod_spec(chart, process, values)["topologySpreadConstraints"]
+        assert spread == [zones | pods, racks]
+
+
+# --- disruption budgets ---------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("budget", "limit"),
+    [
+        ({}, {"maxUnavailable": 1}),
+        (None, {"maxUnavailable": 1}),  # as after an upgrade with --reuse-values
+        ({"maxUnavailable": 2}, {"maxUnavailable": 2}),
+        ({"minAvailable": 2}, {"minAvailable": 2}),
+        ({"enabled": False, "minAvailable": 3}, None),
+    ],
+)
+def test_every_process_gets_the_disruption_budget_of_its_values(
+    chart: Chart, budget: dict[str, Any] | None, limit: dict[str, int] | None
+) -> None:
+    own = {"replicas": 3, "podDisruptionBudget": budget}
+    values = {"webhook": own, "operator": own, "page": {**own, "host": "countersign.example.com"}}
+    limits = [
+        {key: value for key, value in each["spec"].items() if key.endswith("vailable")}
+        for each in chart.objects(values)
+        if each["kind"] == "PodDisruptionBudget"
+    ]
+    assert limits == ([limit] * 3 if limit else [])
+
+
+def test_disruption_budget_that_blocks_every_drain_is_rejected(chart: Chart) -> None:
+    budget = {"podDisruptionBudget": {"minAvailable": 3}}
+    said = chart.get_validation_error(
+        {"webhook": {**AUTOSCALED["webhook"], "replicas": 5, **budget}, "operator": budget}
+    )
+    for process, replicas in (("webhook", 3), ("operator", 2)):
+        assert (
+            f"{process}.podDisruptionBudget.minAvailable (3) would block every node drain with {replicas} replicas"
+            in said
+        )
+
+
 # --- priority -------------------------------------------------------------------------------------
 
 

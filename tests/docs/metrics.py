@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 
 import certifi
 from prometheus_client.core import Metric
@@ -15,6 +16,7 @@ from prometheus_client.registry import Collector
 from countersign.app.webhook import build_webhook
 from countersign.config.settings import load_settings
 from countersign.operator.metrics import OperatorMetrics
+from countersign.webhook.metrics import _CallbackGauge
 
 # No request goes to this server, so any CA will do.
 _ENVIRONMENT = {
@@ -25,13 +27,14 @@ _ENVIRONMENT = {
 }
 
 
+@dataclass(frozen=True, slots=True)
+class ExposedMetric:
+    family: Metric
+    labels: tuple[str, ...]
+
+
 def list_metric_names() -> set[str]:
-    """Returns the names of our own metrics, without the standard process metrics."""
-    return {name for name, _ in _collect_metric_families()}
-
-
-def get_metric_help_texts() -> dict[str, str]:
-    return {name: family.documentation for name, family in _collect_metric_families()}
+    return set(collect_metrics())
 
 
 def find_uninitialized_counters() -> set[str]:
@@ -40,12 +43,14 @@ def find_uninitialized_counters() -> set[str]:
     """
     return {
         name
-        for name, family in _collect_metric_families()
-        if family.type == "counter" and not family.samples
+        for name, metric in collect_metrics().items()
+        if metric.family.type == "counter" and not metric.family.samples
     }
 
 
-def _collect_metric_families() -> Iterator[tuple[str, Metric]]:
+def collect_metrics() -> dict[str, ExposedMetric]:
+    """Returns our own metrics by name, without the standard process metrics."""
+    found = {}
     for collector in (
         *asyncio.run(_build_webhook_collectors()),
         *_get_collectors(OperatorMetrics(version="0")),
@@ -53,7 +58,15 @@ def _collect_metric_families() -> Iterator[tuple[str, Metric]]:
         for family in collector.collect():
             name = f"{family.name}_total" if family.type == "counter" else family.name
             if name.startswith("countersign_"):
-                yield name, family
+                found[name] = ExposedMetric(family, _get_label_names(collector))
+    return found
+
+
+def _get_label_names(collector: Collector) -> tuple[str, ...]:
+    """Asks the collector, because a metric with labels has no samples until it is first used."""
+    if isinstance(collector, _CallbackGauge):
+        return (collector._label,)
+    return tuple(collector._labelnames)
 
 
 async def _build_webhook_collectors() -> list[Collector]:

@@ -169,11 +169,11 @@ def _render_monitoring_page() -> Iterator[str]:
             f"| [{name}](operations.md#{name.lower()}) | {rule['labels']['severity']} "
             f"| {escape(meaning)}. {escape(said['description'])} |"
         )
-    yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](security.md#network-ports).\n\n| Metric | Meaning |\n|---|---|"
-    yield from (
-        f"| `{name}` | {escape(text)} |"
-        for name, text in sorted(metrics.get_metric_help_texts().items())
-    )
+    yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](security.md#network-ports). The chart has [a Grafana dashboard](operations.md#add-the-grafana-dashboard) for them.\n"
+    yield "| Metric | Type | Labels | Meaning |\n|---|---|---|---|"
+    for name, metric in sorted(metrics.collect_metrics().items()):
+        labels = ", ".join(f"`{label}`" for label in metric.labels)
+        yield f"| `{name}` | {metric.family.type} | {labels} | {escape(metric.family.documentation)} |"
 
 
 def _format_placeholder(found: re.Match[str]) -> str:

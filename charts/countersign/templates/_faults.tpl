@@ -44,6 +44,14 @@
 {{- $faults = append $faults (printf "webhook.autoscaling: minReplicas (%d) is more than maxReplicas (%d). Raise one or lower the other." (int .minReplicas) (int .maxReplicas)) -}}
 {{- end -}}
 {{- end -}}
+{{- range $process := list "webhook" "operator" "page" -}}
+{{- $own := index $.Values $process | default dict -}}
+{{- $replicas := include "countersign.replicas" $own | int -}}
+{{- $needed := dig "podDisruptionBudget" "minAvailable" 0 $own | int -}}
+{{- if and (include "countersign.hasBudget" $own) (ge $needed $replicas) -}}
+{{- $faults = append $faults (printf "%s.podDisruptionBudget.minAvailable (%d) would block every node drain with %d replicas. Lower it, or add replicas." $process $needed $replicas) -}}
+{{- end -}}
+{{- end -}}
 {{- if and (.Values.staticManifest).enabled (eq .Values.staticManifest.folder .Values.authorizer.folder) -}}
 {{- $faults = append $faults (printf "staticManifest.folder is also authorizer.folder (%s), whose YAML the API server would read as policies, and fail to start. Choose another folder." .Values.authorizer.folder) -}}
 {{- end -}}

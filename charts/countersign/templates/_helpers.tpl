@@ -220,6 +220,15 @@ spec:
       - name: notifications
         secret: {secretName: countersign-notifications, optional: true}
       {{- end }}
+      {{- if $own.topologySpreadConstraints }}
+      {{- $selector := dict "matchLabels" (include "countersign.selector" .process | fromYaml) }}
+      {{- $pods := dict "labelSelector" $selector "matchLabelKeys" (list "pod-template-hash") }}
+      topologySpreadConstraints:
+      {{- range $own.topologySpreadConstraints }}
+      {{- /* A constraint without a labelSelector would count no pods. */}}
+      - {{ hasKey . "labelSelector" | ternary . (merge (deepCopy .) $pods) | toJson }}
+      {{- end }}
+      {{- else }}
       # As evenly as can be over zones and nodes; never a reason not to run. Each rollout's pods by themselves, or the old ones would count.
       topologySpreadConstraints:
       {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -230,6 +239,7 @@ spec:
         labelSelector:
           matchLabels:
             {{- include "countersign.selector" $.process | nindent 12 }}
+      {{- end }}
       {{- end }}
       nodeSelector:
         {{- include "countersign.nodeSelector" $own | nindent 8 }}
@@ -263,8 +273,14 @@ podAntiAffinity:
 {{- dig "autoscaling" "enabled" false . | ternary (dig "autoscaling" "minReplicas" 0 .) .replicas }}
 {{- end }}
 
-{{- /* {root, process}. One replica has no budget: it would stop every drain of its node. */}}
+{{- /* Whether a process has a budget. One replica has none: it would stop every drain of its node. */}}
+{{- define "countersign.hasBudget" -}}
+{{- if and (dig "podDisruptionBudget" "enabled" true .) (gt (include "countersign.replicas" . | int) 1) -}}yes{{- end -}}
+{{- end }}
+
+{{- /* {root, process}. An upgrade with --reuse-values may bring no podDisruptionBudget. */}}
 {{- define "countersign.budget" -}}
+{{- $budget := (index .root.Values .process).podDisruptionBudget | default dict -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -274,7 +290,11 @@ metadata:
     {{- include "countersign.labels" .root | nindent 4 }}
     app.kubernetes.io/component: {{ .process }}
 spec:
-  maxUnavailable: 1
+  {{- if $budget.minAvailable }}
+  minAvailable: {{ $budget.minAvailable }}
+  {{- else }}
+  maxUnavailable: {{ $budget.maxUnavailable | default 1 }}
+  {{- end }}
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -43,7 +43,7 @@ spec:
     {{- include "countersign.selector" "page" | nindent 4 }}
   ports:
   - {name: http, port: 80, targetPort: http, protocol: TCP, appProtocol: http}
-{{- if gt (include "countersign.replicas" .Values.page | int) 1 }}
+{{- if include "countersign.hasBudget" .Values.page }}
 ---
 {{ include "countersign.budget" (dict "root" $ "process" "page") }}
 {{- end }}

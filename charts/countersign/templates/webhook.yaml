@@ -18,7 +18,7 @@ spec:
     {{- include "countersign.selector" "webhook" | nindent 4 }}
   ports:
   - {name: https, port: 443, targetPort: https, protocol: TCP, appProtocol: https}
-{{- if gt (include "countersign.replicas" .Values.webhook | int) 1 }}
+{{- if include "countersign.hasBudget" .Values.webhook }}
 ---
 {{ include "countersign.budget" (dict "root" $ "process" "webhook") }}
 {{- end }}
