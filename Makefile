@@ -29,7 +29,7 @@ TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux argo-cd e2e jailbreak conformance chaos compare-builds test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -118,6 +118,9 @@ control-plane: venv
 
 flux: venv ## Compiles Flux's kustomize-controller, without which tests/e2e/test_real_flux.py is skipped
 	@$(RUN) tests.controlplane flux
+
+crds: venv ## Downloads the CRDs of Flux and the Gateway API, without which a test of docs/examples is skipped
+	@$(RUN) tests.controlplane crds
 
 argo-cd: venv ## Installs Argo CD from conda-forge; without a conda client, tests/e2e/test_real_argo_cd.py is skipped
 	@$(RUN) tests.controlplane argo-cd

@@ -2,11 +2,9 @@
 has few permissions.
 """
 
-import yaml
-
 from countersign.config.settings import load_settings
-from tests.chart.rendering import NAMED, OUT_OF_CLUSTER
-from tests.docs.pages import load_page
+from tests.chart.rendering import NAMED, NAMESPACE, OUT_OF_CLUSTER
+from tests.docs.pages import load_example_file
 
 PAGE = {**NAMED, "page": {"host": "countersign.example.com", "keysLast": "30d"}}
 
@@ -74,9 +72,11 @@ def test_web_ui_host_rejects_localhost_and_malformed_names(chart):
 def test_documented_ingress_and_route_point_to_the_web_ui_service(chart):
     service = chart.find("Service", "countersign-page", PAGE)
     (port,) = service["spec"]["ports"]
-    ingress, route = [
-        yaml.safe_load(block.text) for block in load_page("docs/page.md").blocks("yaml")
-    ]
+    [ingress] = load_example_file("web-ui-ingress.yaml")
+    [route] = load_example_file("web-ui-httproute.yaml")
+    assert (port["protocol"], port["appProtocol"]) == ("TCP", "http"), "neither file asks for TLS"
+    assert {each["metadata"]["namespace"] for each in (ingress, route, service)} == {NAMESPACE}
+    assert ingress["spec"]["tls"][0]["hosts"] == [PAGE["page"]["host"]]
     [backend] = [
         path["backend"]["service"]
         for rule in ingress["spec"]["rules"]

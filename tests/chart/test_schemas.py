@@ -16,11 +16,12 @@ from tests.chart._validation import DEFINITIONS, EVERYTHING, OURS, validate_docu
 from tests.chart.rendering import CHART, NAMED, OUT_OF_CLUSTER, Chart
 from tests.chart.schemas import FOLDER, VERSIONS, find_schema_errors
 from tests.controlplane.binaries import KUBERNETES_VERSION
-from tests.docs.pages import load_page
+from tests.docs.pages import load_example_file, load_page
 from tests.support.objects import build_environment, build_identity
 
 PAGES = [
-    load_page(f"docs/{name}.md") for name in ("clusters", "protection", "reviewers", "operations")
+    load_page(f"docs/{name}.md")
+    for name in ("clusters", "protection", "reviewers", "operations", "high-availability")
 ]
 CASES: Mapping[str, dict[str, Any]] = {
     "as shipped": {},
@@ -32,6 +33,7 @@ CASES: Mapping[str, dict[str, Any]] = {
         "networkPolicy": {"enabled": False},
         "default": {"protectFrom": "Everyone"},
     },
+    "docs/examples/flux.yaml": load_example_file("flux.yaml")[1]["spec"]["values"],
     "out of the cluster": {**OUT_OF_CLUSTER, "authorizer": {"enabled": True, "clusterIP": ""}},
     **{
         f"{each.name}, line {block.line}": values

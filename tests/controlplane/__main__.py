@@ -14,7 +14,7 @@ from tests.controlplane.progress import Progress
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.controlplane", description=__doc__)
     parser.add_argument(
-        "command", choices=["up", "down", "logs", "build", "flux", "argo-cd", "where"]
+        "command", choices=["up", "down", "logs", "build", "flux", "crds", "argo-cd", "where"]
     )
     parser.add_argument(
         "--cluster",
@@ -60,6 +60,8 @@ def run(command: str, cluster: str, *, bare: bool) -> None:
             binaries.ensure_programs(names, progress)
         case "flux":
             binaries.ensure_flux(progress)
+        case "crds":
+            binaries.ensure_foreign_crds(progress)
         case "argo-cd":
             if state.parse_cluster_kind(cluster) == "local" and conda.find_conda_client():
                 conda.ensure_programs(["argocd"], progress, conda.ARGO_CD)

@@ -96,6 +96,12 @@ KUBERNETES = Module(
 HELM = Module("helm", (Tool("helm", "helm.sh/helm/v4/cmd/helm"), Tool("kind", "sigs.k8s.io/kind")))
 CONFORMANCE = Module("conformance", (Tool("e2e.test", "k8s.io/kubernetes/test/e2e", STAMPED),))
 FLUX = Module("flux", (Tool("kustomize-controller", "github.com/fluxcd/kustomize-controller"),))
+FOREIGN_CRDS = Module("crds", ())
+_FOREIGN_CRD_FILES = {
+    "github.com/fluxcd/helm-controller": "config/crd/bases/helm.toolkit.fluxcd.io_helmreleases.yaml",
+    "github.com/fluxcd/source-controller": "config/crd/bases/source.toolkit.fluxcd.io_gitrepositories.yaml",
+    "sigs.k8s.io/gateway-api": "config/crd/standard/gateway.networking.k8s.io_httproutes.yaml",
+}
 MODULES = (KUBERNETES, HELM, CONFORMANCE)
 _SERVERS = ("kube-apiserver", "kube-controller-manager")
 # KUBERNETES_VERSION can select one of these modules to replace the binaries of KUBERNETES. They are
@@ -184,13 +190,35 @@ def ensure_flux(progress: Progress) -> None:
     _, definition = get_flux_files()
     if definition.exists():
         return
+    folder = _download_source(FLUX, FLUX.tools[0].package, progress)
+    [source] = folder.glob("config/crd/bases/*.yaml")
+    write_atomically(definition, source.read_text())
+
+
+def get_foreign_crds_file() -> Path:
+    """Returns where `ensure_foreign_crds` puts the CRDs that the files in docs/examples need."""
+    return get_module_cache_folder(FOREIGN_CRDS) / "crds.yaml"
+
+
+def ensure_foreign_crds(progress: Progress) -> None:
+    """Copies the CRDs of Flux and of the Gateway API from their Go modules."""
+    if get_foreign_crds_file().exists():
+        return
+    definitions = [
+        (_download_source(FOREIGN_CRDS, required, progress) / file).read_text()
+        for required, file in _FOREIGN_CRD_FILES.items()
+    ]
+    write_atomically(get_foreign_crds_file(), "\n---\n".join(definitions))
+
+
+def _download_source(module: Module, required: str, progress: Progress) -> Path:
+    """Returns the source folder of a Go module that `module` requires."""
     listed = subprocess.check_output(
-        [gotoolchain.find_go(progress, FLUX.go), "mod", "download", "-json", FLUX.tools[0].package],
-        cwd=FLUX.source,
+        [gotoolchain.find_go(progress, module.go), "mod", "download", "-json", required],
+        cwd=module.source,
         env=os.environ | BUILD_ENVIRONMENT,
     )
-    [source] = Path(json.loads(listed)["Dir"]).glob("config/crd/bases/*.yaml")
-    write_atomically(definition, source.read_text())
+    return Path(json.loads(listed)["Dir"])
 
 
 def describe_version_and_source(programs: Mapping[str, Path]) -> str:

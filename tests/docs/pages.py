@@ -6,6 +6,9 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
+
+import yaml
 
 from tests.controlplane.paths import ROOT
 
@@ -98,6 +101,11 @@ def load_all_pages() -> list[DocsPage]:
 
 def load_page(name: str) -> DocsPage:
     return DocsPage(ROOT / name, (ROOT / name).read_text())
+
+
+def load_example_file(name: str) -> list[dict[str, Any]]:
+    """Returns the manifests of a file in docs/examples."""
+    return list(yaml.safe_load_all((ROOT / "docs/examples" / name).read_text()))
 
 
 def replace_between(text: str, begin: str, made: str, end: str) -> str:

@@ -209,9 +209,6 @@ def _validate_manifest(each: DocsPage, manifest: dict[str, Any]) -> list[str]:
             {**manifest, "metadata": {**manifest["metadata"], "uid": "u", "resourceVersion": "1"}}
         )
         return []
-    # tests/chart/test_page.py and tests/e2e/test_web_ui.py use these manifests.
-    if each.name == "docs/page.md":
-        return []
     # tests/e2e/test_gitops.py uses this manifest.
     if each.name == "docs/gitops.md" and manifest["kind"] == "Application":
         return []

@@ -7,7 +7,6 @@ from datetime import UTC, datetime, timedelta
 
 import httpx
 import pytest
-import yaml
 
 from countersign.api.names import ANNOTATION_REASON
 from countersign.features.web_ui.session import build_sign_in_challenge
@@ -25,7 +24,6 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import approval, manifest, unique_name
 from tests.controlplane.paths import ROOT
 from tests.demo.person import ShellUser
-from tests.docs.pages import load_page
 from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator
 
@@ -264,16 +262,6 @@ def test_web_ui_is_read_only_through_a_port_forward(cluster, site, asked):
         ) == (400, True, True)
     assert httpx.get(site.local, headers={"host": "evil.example"}).status_code == 421
     assert httpx.post(f"{site.local}/sign", json={}).status_code == 403
-
-
-def test_documented_ingress_is_valid(cluster):
-    [ingress] = [
-        made
-        for block in load_page("docs/page.md").blocks("yaml")
-        if (made := yaml.safe_load(block.text))["kind"] == "Ingress"
-    ]
-    url = "/apis/networking.k8s.io/v1/namespaces/countersign/ingresses"
-    cluster.send("admin", "POST", url, ingress, dry_run=True, fieldValidation="Strict").passed()
 
 
 def test_web_ui_has_no_accessibility_violations(cluster, site, asked, person):
