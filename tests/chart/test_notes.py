@@ -88,9 +88,10 @@ def test_upgrade_notes_warn_that_a_rebuilt_image_needs_a_new_tag(
     assert (f"Its pods run {IMAGE}:0.1.0." in notes) is told
 
 
-def test_notes_advise_shipping_the_decision_log_before_upgrading(chart: Chart) -> None:
-    assert "Ship the decision log before the first upgrade" in chart.notes()
-    assert "the-decision-log" in load_page("docs/operations.md").anchors()
+def test_notes_say_whether_the_decision_log_outlasts_its_pods(chart: Chart) -> None:
+    assert "stores up to 30 days of the decision log" in chart.notes()
+    assert "lost with its pods" in chart.notes({"decisionLog": {"stored": False}})
+    assert "ship-the-decision-log" in load_page("docs/operations.md").anchors()
 
 
 def test_notes_have_at_most_ten_lines(chart: Chart) -> None:

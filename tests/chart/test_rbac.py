@@ -131,7 +131,7 @@ def test_data_owners_role_may_read_the_known_custom_resources_that_own_data(char
 # --- the webhook ----------------------------------------------------------------------------------
 
 
-def test_webhook_may_write_only_change_requests(chart: Chart) -> None:
+def test_webhook_may_write_only_change_requests_and_its_log(chart: Chart) -> None:
     held = get_role_grants(chart, "countersign-webhook") | get_role_grants(
         chart, "countersign-webhook", "Role"
     )
@@ -140,6 +140,8 @@ def test_webhook_may_write_only_change_requests(chart: Chart) -> None:
     } == {
         (GROUP, "changerequests", "create", ""),
         (GROUP, "changerequests", "patch", ""),
+        (GROUP, "decisionlogsegments", "create", ""),
+        (GROUP, "decisionlogsegments", "update", ""),
     }
 
 
@@ -186,6 +188,7 @@ def test_operator_cluster_role_has_only_the_expected_write_permissions(chart: Ch
         *((GROUP, f"{kind}/status", "patch", "") for kind in OURS),
         (GROUP, "changerequests", "delete", ""),
         (GROUP, "approvals", "delete", ""),
+        *((GROUP, "decisionlogsegments", verb, "") for verb in ("create", "update", "delete")),
         (GROUP, "protectedenvironments", "patch", "default"),
         ("", "namespaces", "patch", ""),
         ("", "events", "create", ""),
@@ -195,7 +198,7 @@ def test_operator_cluster_role_has_only_the_expected_write_permissions(chart: Ch
         ("apiextensions.k8s.io", "customresourcedefinitions", "create", ""),
         *(
             ("apiextensions.k8s.io", "customresourcedefinitions", "update", f"{kind}.{GROUP}")
-            for kind in OURS
+            for kind in (*OURS, "decisionlogsegments")
         ),
         ("authorization.k8s.io", "subjectaccessreviews", "create", ""),
     }
@@ -316,7 +319,7 @@ def test_break_glass_role_may_register_reviewers_and_bind_the_reviewer_role(
 
 def test_viewer_role_may_only_read_our_custom_resources(chart: Chart) -> None:
     assert get_role_grants(chart, "countersign-viewer") == {
-        (GROUP, kind, verb, "") for kind in OURS for verb in READS
+        (GROUP, kind, verb, "") for kind in (*OURS, "decisionlogsegments") for verb in READS
     }
 
 

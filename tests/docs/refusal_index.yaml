@@ -111,6 +111,7 @@ ChangeRequests and Approvals:
 - Only Countersign's operator deletes ChangeRequests and Approvals
 - Only Countersign's operator writes the status of its objects
 - Only Countersign's webhook creates ChangeRequests
+- Only Countersign writes and deletes the stored decision log
 Objects that `undo` needs:
 - Countersign needs this object for `undo`, although no pod uses it
 Retained volumes:

@@ -164,6 +164,7 @@ def test_documented_kinds_and_roles_exist() -> None:
         for file in (ROOT / "charts/countersign/crds").glob("*.yaml")
     ]
     kinds = {name[number] for name in definitions for number in ("plural", "singular")} | {"0"}
+    kinds.add("decisionlogsegments")  # the operator creates its CRD
     kinds.add("suspension")  # the prefix of an annotation
     kinds |= {"history", "label"}  # in the names of webhooks
     made = (ROOT / "charts/countersign/templates").glob("*.*")

@@ -4,7 +4,7 @@ with the next Helm installation.
 
 from datetime import timedelta
 
-from countersign.api.crds import build_crds
+from countersign.api.crds import build_crds, build_log_segment_crd
 from countersign.operator.crds import CrdReconciler
 from tests.support.replicas import run_sync
 from tests.support.world import InMemoryCluster, ManualClock, MemoryApi
@@ -21,7 +21,7 @@ class ClusterWithCrds:
         self.world = InMemoryCluster()
         self.clock = ManualClock(self.world)
         self.definitions = CrdReconciler(MemoryApi(world=self.world), self.clock)
-        for manifest in build_crds():
+        for manifest in (*build_crds(), build_log_segment_crd()):
             metadata = {**manifest["metadata"], "managedFields": [*owners]}
             self.world.put(f"{ROOT}/{metadata['name']}", {**manifest, "metadata": metadata})
 

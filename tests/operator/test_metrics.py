@@ -115,10 +115,10 @@ class TestCrdReconciler:
         api = MemoryApi()
         definitions = CrdReconciler(api, ManualClock())
         await definitions.ensure_crds()
-        assert len(api.writes()) == 5
+        assert len(api.writes()) == 6
         await definitions.ensure_crds()
         await CrdReconciler(api, ManualClock()).ensure_crds()
-        assert len(api.writes()) == 5
+        assert len(api.writes()) == 6
 
     async def test_differing_crd_is_updated_to_the_packaged_version_and_keeps_its_metadata(self):
         """The leading operator's version wins, whether the stored CRD is older or newer, edited by

@@ -4,6 +4,7 @@ it does not.
 
 import pytest
 
+from countersign.api.log_segment import NOT_STORED_WARNING
 from countersign.kube.api import ApiError, NotFoundError
 from tests.support.metrics import read_metric_samples
 from tests.support.operator import OperatorHarness
@@ -56,6 +57,16 @@ def test_webhook_that_answers_the_probe_is_reported_as_enforcing_and_creates_no_
     assert probe_and_get_in_force(operator)["status"] == "True"
     assert not is_webhook_unreachable(operator)
     assert operator.take_new_events() == []
+
+
+def test_probe_passes_on_why_the_webhook_cannot_store_its_log_until_it_can(operator):
+    healthy = operator.api.warnings
+    operator.api.warnings = (*healthy, f'299 - "{NOT_STORED_WARNING}policy \\"x\\" says no"')
+    assert probe_and_get_in_force(operator)["status"] == "True"
+    assert operator.outage.log_failure == 'policy "x" says no'
+    operator.api.warnings = healthy
+    probe_and_get_in_force(operator)
+    assert operator.outage.log_failure == ""
 
 
 @pytest.mark.parametrize("words", [CONNECTION_REFUSED, CERTIFICATE_EXPIRED])

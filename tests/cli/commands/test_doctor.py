@@ -567,6 +567,16 @@ def test_doctor_does_not_mistake_every_host_path_daemon_set_for_a_log_collector(
     )
 
 
+@pytest.mark.parametrize(("status", "warnings"), [("True", 0), ("False", 2), ("Unknown", 2)])
+def test_doctor_warns_about_the_decision_log_unless_the_cluster_stores_it(status, warnings):
+    default = build_environment()
+    default["status"]["conditions"].append(
+        {"type": "DecisionLogStored", "status": status, "reason": "Any", "message": "decision log"}
+    )
+    said = get_messages(collect_findings(build_cluster(default), NOW), FindingState.CHECK)
+    assert sum("decision log" in each for each in said) == warnings
+
+
 def test_doctor_tells_a_read_only_user_what_to_run_instead():
     looking = build_cluster()
     forbidden = KubectlError(

@@ -9,9 +9,9 @@ from countersign.api.log_segment import COLLECTION
 from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_if_allowed
 from countersign.cli.program_name import get_program_name
+from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
-from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
 
@@ -20,18 +20,18 @@ _MAX_REPLICAS_LISTED: Final = 6
 
 
 def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
-    """Raises CountersignError if the cluster has none."""
+    """Raises NoRecordError if the cluster has none, and KubectlError."""
     try:
         log = StoredLog(_list_segments(cluster), now)
     except KubectlError as error:
         if not error.is_not_found:
             raise
-        raise CountersignError(
+        raise NoRecordError(
             "This cluster stores no decision log, because Countersign is not installed there, or is an older version. "
             f"Check the context, or pass a log file: {MANUAL}operations.md#read-and-verify-the-decision-log"
         ) from None
     if log.is_empty:
-        raise CountersignError(
+        raise NoRecordError(
             f"The cluster has stored no decision log in the last 30 days. To see whether storing works, run: {get_program_name()} doctor"
         )
     return log
