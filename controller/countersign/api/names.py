@@ -2,7 +2,7 @@
 contain them.
 """
 
-from typing import Final
+from typing import Final, Literal, TypeAlias
 
 GROUP: Final = "kube-countersign.dev"
 VERSION: Final = "v1alpha1"
@@ -44,6 +44,8 @@ ANNOTATION_ENVIRONMENTS: Final = f"{GROUP}/environments"
 ANNOTATION_LOG: Final = f"{GROUP}/log"
 """On a ChangeRequest: the position of the webhook's decision log."""
 
+MAX_REQUEST_REASON: Final = 500
+"""The most characters in the annotation `ANNOTATION_REASON`."""
 ANNOTATION_REASON: Final = f"{GROUP}/reason"
 ANNOTATION_REPLICAS: Final = f"{GROUP}/replicas"
 ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
@@ -111,6 +113,11 @@ MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
 """The location of the documentation: a URL, or a path in the checkout if this tree has not been
 published.
 """
+
+AccessAction: TypeAlias = Literal[
+    "annotate", "change", "erase", "exec", "login", "resume", "run", "token"
+]
+"""What an agent rule allows with approval. It ends the target's resource, as in `pods/exec`."""
 
 CLOUD_LOGIN_RESOURCE: Final = "serviceaccounts/login"
 """The target's resource in a change request for tokens of a cloud account."""

@@ -17,6 +17,7 @@ from countersign.api.names import (
     DEFAULT_ENVIRONMENT,
     GROUP,
     MANUAL,
+    MAX_REQUEST_REASON,
 )
 from countersign.api.sentences import OPERATOR_OWNS_STATUS
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
@@ -49,7 +50,6 @@ from countersign.policies.suspension_access import (
 
 NAME: Final = "countersign-records"
 VERB: Final = "break-glass"
-_REASON_LENGTH: Final = 500
 _MANAGED_FIELDS_PER_WRITE: Final = 4_096
 
 
@@ -92,7 +92,7 @@ def build_request_and_approval_write_policies(
             ),
             build_validation(
                 join_with_or(negate(join_with_and(request, updated)), "variables.same"),
-                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {_REASON_LENGTH} characters. "
+                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {MAX_REQUEST_REASON} characters. "
                 "To withdraw a pending request, its requester or a sponsor (a person who runs that agent) runs `kubectl countersign withdraw`.",
             ),
             build_validation(
@@ -226,7 +226,7 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
         ),
     )
     explains = join_with_and(
-        asked, f'variables.newNotes[?{reason}].orValue("").size() <= {_REASON_LENGTH}'
+        asked, f'variables.newNotes[?{reason}].orValue("").size() <= {MAX_REQUEST_REASON}'
     )
     rejection = quote_string(ANNOTATION_REJECTION)
     by_webhook = f"variables.newNotes[?{rejection}] != variables.oldNotes[?{rejection}] ? {rejection} : {quote_string(ANNOTATION_MEANWHILE)}"
