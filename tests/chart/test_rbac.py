@@ -439,7 +439,7 @@ def test_agent_roles_are_kept_when_the_release_is_uninstalled(chart: Chart) -> N
     }
 
 
-def test_agent_owner_role_may_write_only_agent_identities(chart: Chart) -> None:
+def test_agent_owner_role_may_write_only_agent_identities_and_reasons(chart: Chart) -> None:
     writes = {
         grant
         for grant in get_role_grants(chart, "countersign-agent-owner")
@@ -447,7 +447,7 @@ def test_agent_owner_role_may_write_only_agent_identities(chart: Chart) -> None:
     }
     assert writes == {
         (GROUP, "agentidentities", verb, "") for verb in ("create", "update", "patch", "delete")
-    }
+    } | {(GROUP, "changerequests", "patch", "")}
 
 
 def test_suspend_role_may_write_only_the_status_of_agent_identities(chart: Chart) -> None:

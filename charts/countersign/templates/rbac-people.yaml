@@ -41,6 +41,10 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities]
   verbs: [create, update, patch, delete]
+# For `resume --reason`. An admission policy limits it to their own requests' reason, and to withdrawals.
+- apiGroups: [kube-countersign.dev]
+  resources: [changerequests]
+  verbs: [patch]
 ---
 # For people on call who may do without signatures for an hour, announced and told to everybody (docs/breaking-glass.md). They then register
 # new reviewers with `kubectl countersign add`, which binds these to countersign-reviewer: nobody binds a role with more rights than their own.
