@@ -116,7 +116,7 @@ def add_number_to_table_row(position: int, row: BatchRow) -> Fact:
 
 
 def _describe_affected_resources(request: RequestView) -> Fact:
-    """A single row would only repeat the key facts."""
+    """The only row of a single object would repeat the key facts."""
     rows = list_deleted_resources_for_table(request)
     lines = [
         f"{row.kind}: {row.names} ({row.amount})"
@@ -124,4 +124,6 @@ def _describe_affected_resources(request: RequestView) -> Fact:
         else f"{row.kind}: {row.names or row.amount}"
         for row in rows
     ]
-    return make_titled_fact("Resources", *(lines if rows[1:] else ()))
+    if len(rows) == 1 and not request.target.is_namespace:
+        return Fact("Resources", [])
+    return make_titled_fact("Resources", *lines)
