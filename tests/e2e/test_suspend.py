@@ -123,6 +123,29 @@ def test_resuming_an_agent_requires_approval_when_humans_also_require_approval(
             run_plugin(alice, f"suspend {agent}")
 
 
+@pytest.mark.nightly(reason="waits for an environment")
+def test_request_to_resume_shows_the_suspension_and_the_owners_reason(
+    cluster, agent, admin, tmp_path
+):
+    name = cluster.new_human(f"{unique_name('owner')}@example.com", role="countersign-agent-owner")
+    owner = ShellUser.at(cluster.paths, name, tmp_path)
+    waiting.until_allowed(lambda: cluster.send(name, "GET", path("agentidentities")), "the role")
+    with cluster.protected(protect_from="People"):
+        run_plugin(admin, f"suspend {agent} --reason breaks-shop")
+        said = run_plugin(owner, f"resume {agent}", 1)
+        assert f'resume {agent} --reason "WHY"' in said
+        [request] = set(re.findall(r"update-\S*-[0-9a-f]{8}\b", said))
+        run_plugin(owner, f"resume {agent} --reason prompt-fixed", 1)
+        url = path("changerequests", request)
+        waiting.until(lambda: cluster.condition(url, "AgentSuspended"), "the suspension")
+        facts = run_plugin(admin, f"show {request}").partition("\n\n")[0]
+        assert f"Resume agent {agent} on " in facts
+        assert f"was suspended by {ADMIN['name']} " in " ".join(facts.split())
+        assert '"breaks-shop"' in facts
+        assert '"prompt-fixed" (not verified)' in facts
+        assert "Changes" not in facts
+
+
 @pytest.mark.nightly(reason="stops the webhook")
 def test_suspension_works_without_the_webhook_and_in_audit_mode(cluster, agent, admin):
     with cluster.api.patch_temporarily(DEFAULT, {"mode": "Audit"}):

@@ -9,6 +9,7 @@ from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.kube.api import ApiError
 from countersign.operator.suspensions import POLICY_LOAD_TIMEOUT, SuspensionReconciler
 from countersign.presentation.request_view import parse_change_request_view
+from tests.support.objects import build_user_info
 from tests.support.operator import OperatorHarness
 
 SUSPENSION = {
@@ -104,6 +105,7 @@ def test_suspension_is_reported_only_once_even_across_a_restart(watched):
     )
     [news] = watched.notifications.values()
     assert news.title.startswith("Agent kiro suspended on ")
+    assert news.is_warning
     assert "by bob" in news.text
     assert "http://" not in news.text
     restarted = SuspensionHarness(watched.world, "one")
@@ -184,3 +186,20 @@ def test_change_request_shows_its_agents_suspension_while_it_lasts(story, watche
     assert reconcile_and_get_notes().startswith("The agent kiro was suspended by bob at ")
     resume_agent(story.world)
     assert reconcile_and_get_notes() == ""
+
+
+@pytest.mark.parametrize(("resumed", "is_shown"), [("one", True), ("an-earlier-one", False)])
+def test_request_to_resume_shows_the_suspension_that_it_would_end(
+    story, watched, resumed, is_shown
+):
+    def change(identity):
+        identity["metadata"]["annotations"] = {ANNOTATION_RESUMED: resumed}
+        identity["spec"]["sponsors"] = ["bob"]
+
+    story.update_spec("protectedenvironments", "default", protectFrom="Everyone")
+    story.write("agentidentities", "kiro", change, by=build_user_info("alice@example.com"))
+    watched.reconcile_once()
+    [request] = story.world.list_objects("changerequests")
+    shown = parse_change_request_view(request).suspension
+    assert shown.startswith("The agent kiro was suspended by bob at ") is is_shown
+    assert shown.endswith('"see http://x.io".') is is_shown

@@ -50,8 +50,14 @@ def read_facts(request):
         (
             NAMESPACE,
             f"{WEEK}1 volume, 500 GiB; every object in it, with Secrets (not counted).",
-            f"500 GiB on 1 volume. {RESTORABLE} 2 Pods. Also restorable. {SECRETS}",
+            f"500 GiB on 1 volume. {RESTORABLE} 2 Pods. Also restorable. Secrets: cannot be listed, but can be restored.",
             False,
+        ),
+        (
+            NAMESPACE,
+            f"{WEEK}every object in it but Secrets. Lost for good: the contents of Secrets.",
+            f"Permanently lost: the contents of Secrets. 2 Pods. {RESTORABLE} {SECRETS}",
+            True,
         ),
         (
             NAMESPACE,
@@ -164,7 +170,7 @@ def test_seemingly_empty_namespace_gets_a_secrets_warning_unless_the_requester_c
     assert ("may hold the only copy of a key" in deletes) is is_flagged
     assert SECRETS in deletes
     assert "ConfigMap" not in deletes
-    assert [row.kind for row in list_deleted_resources_for_table(request)] == ["Secret"]
+    assert list_deleted_resources_for_table(request) == []
 
 
 def test_reviewers_see_that_an_agent_modified_the_object_even_if_the_history_lost_the_write():
@@ -180,7 +186,7 @@ def test_reviewers_see_the_names_of_secrets_that_workloads_use():
     assert list_deleted_resources_for_table(request)[-1] == (
         "Secret",
         "workloads use root-ca-key",
-        "cannot be listed",
+        "",
     )
 
 
@@ -272,7 +278,7 @@ def test_request_that_grants_access_says_so_in_its_title_and_in_a_warning(group,
         "image: a",
     )
     assert news.title.lower() == f"approval needed: {title.lower()}"
-    assert news.text.startswith("The agent could do this. image: a\n")
+    assert "Grants access: The agent could do this.\nDetails: image: a\n" in news.text
 
 
 def test_reviewers_do_not_see_the_raw_error_of_a_failed_volume_retention():

@@ -11,6 +11,7 @@ from countersign.agent_rules.pods import CONTAINERS, NOTES, POD, RESTARTED_AT
 from countersign.agent_rules.rule import RuleContext, build_cel_variables_for_request
 from countersign.api.deployers import FLUX
 from countersign.api.digests import hash_canonical_json
+from countersign.api.names import AccessAction
 from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
 from countersign.api.types import Change, Target
 from countersign.decision.classify import AccessRequest
@@ -197,7 +198,7 @@ def _describe_service_account(rule_context: RuleContext) -> str:
 
 
 def build_change_to_sign_for_access(
-    action: str, signed_fields: JsonObject, description_lines: tuple[str, ...]
+    action: AccessAction, signed_fields: JsonObject, description_lines: tuple[str, ...]
 ) -> Change:
     return Change(
         new=f"sha256:{hash_canonical_json({action: signed_fields})}", lines=description_lines
@@ -205,7 +206,7 @@ def build_change_to_sign_for_access(
 
 
 def build_access_request(
-    rule_context: RuleContext, action: str, signed_change: Change, uid: str = ""
+    rule_context: RuleContext, action: AccessAction, signed_change: Change, uid: str = ""
 ) -> AccessRequest:
     request = rule_context.request
     target = Target(

@@ -17,7 +17,7 @@ from countersign.api.intent import (
     Intent,
     parse_cloud_intent_annotation,
 )
-from countersign.api.names import GROUP
+from countersign.api.names import GROUP, AccessAction
 from countersign.api.types import Change
 from countersign.decision.coverage import find_protected_cloud_accounts
 from countersign.kube.document import (
@@ -187,7 +187,7 @@ def _get_annotations_needing_approval(service_account: JsonObject | None) -> Jso
 
 def _build_cloud_access_request(
     rule_context: RuleContext,
-    action: str,
+    action: AccessAction,
     signed_fields: JsonObject,
     description_lines: tuple[str, ...],
     uid: str = "",

@@ -11,6 +11,7 @@ from countersign.agent_rules import accounts, acts
 from countersign.agent_rules.deployer_changes import TURNS_ON_PRUNING
 from countersign.agent_rules.deployer_denials import PROPOSE_IN_GIT_HINT, explain_restricted_fields
 from countersign.agent_rules.rule import Finding, RuleContext, build_cel_variables_for_request
+from countersign.api import sentences
 from countersign.api.deployers import APPLICATIONS, FLUX, FluxSourceConsumer, parse_flux_consumer
 from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.request import Request
@@ -108,7 +109,7 @@ def evaluate_gitops_sync_resume(rule_context: RuleContext) -> Finding:
     scope = build_cel_variables_for_request(rule_context.request)
     if rule_context.request.kind == APPLICATIONS and TURNS_ON_PRUNING.evaluate(scope):
         # Even the agent's own suspension does not show that the Application pruned before.
-        sentence = "This turns on automated sync with pruning. Argo CD would then delete whatever this Application tracks and Git does not contain, with its data."
+        sentence = sentences.TURNS_ON_PRUNING
     elif rule_context.suspended_by_requester:
         return None
     else:

@@ -17,6 +17,7 @@ from countersign.api.status_types import Cause, Loss, LossKind, LossList, Report
 
 # --- Texts of denials and warnings ---
 
+AWAITS_APPROVAL: Final = "WAITING FOR HUMAN SIGNATURES"
 AWAITS_CONFIRMATION: Final = "WAITING FOR A PERSON'S TOUCH"
 AWAITS_RETENTION: Final = "SIGNED, BUT NOT KEPT YET"
 DRY_RUN: Final = "DRY RUN"
@@ -29,11 +30,21 @@ OPERATOR_OWNS_STATUS: Final = "Only Countersign's operator writes the status"
 DENIED_TO_AGENTS: Final = "denied request: Agents "
 """The API server's words, then the first word of each admission policy message for agents."""
 SUSPENSION_POLICY: Final = "countersign-suspended"
+TURNS_ON_PRUNING: Final = "This turns on automated sync with pruning. Argo CD would then delete whatever this Application tracks and Git does not contain, with its data."
+"""The first signed line of such a change request."""
 
 _AWAITS_CONFIRMATION: Final = re.compile(rf"{AWAITS_CONFIRMATION}: (\S+)\. ")
+_PENDING: Final = re.compile(rf"(?:{AWAITS_APPROVAL}|{AWAITS_CONFIRMATION}): (\S+)\. ")
 _PROOF: Final = re.compile(
     rf"\"([^\"]+)\" is forbidden: ValidatingAdmissionPolicy '{SUSPENSION_POLICY}' .*?: The suspension (\S+) is in force"
 )
+
+
+def parse_pending_request_name(denial: str) -> str:
+    """The change request for which the denied change waits; "" for any other error."""
+    if found := _PENDING.search(denial):
+        return found[1]
+    return ""
 
 
 def parse_confirmable_request_names(denial_messages: str) -> list[str]:

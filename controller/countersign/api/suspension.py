@@ -6,6 +6,8 @@ needs no webhook, RBAC can grant it without access to the spec, and earlier vers
 An annotation ends the suspension, since an approval cannot cover a status update.
 """
 
+import re
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from countersign.api import sentences
@@ -29,9 +31,24 @@ It has a different prefix from Countersign's other annotations, because approval
 CONDITION: Final = "Suspended"
 """The condition type on an AgentIdentity while its agent is suspended."""
 REQUEST_CONDITION: Final = "AgentSuspended"
-"""The condition type on the open change requests of a suspended agent."""
+"""The condition type on the open change requests of a suspended agent, and on those that
+would resume it.
+"""
 
 MAX_REASON: Final = 256
+
+# Values are JSON, so no value can contain the end of this line.
+_RESUMING_LINE: Final = re.compile(
+    rf'metadata\.annotations\."{re.escape(ANNOTATION_RESUMED)}": .* -> "([^"\\]+)"'
+)
+
+
+def find_resumed_suspension_id(change_lines: Iterable[str]) -> str:
+    """The value to which these signed lines set `ANNOTATION_RESUMED`; "" if they set none."""
+    for line in change_lines:
+        if found := _RESUMING_LINE.fullmatch(line):
+            return found[1]
+    return ""
 
 
 def is_suspended(identity: JsonObject) -> bool:

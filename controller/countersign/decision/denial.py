@@ -110,7 +110,7 @@ def deny_pending_approval(
         needs += f" The previous round has ended: {previous_outcome}."
     # The change request's name comes first in the message, because the API server truncates long
     # warnings.
-    waiting = f"WAITING FOR HUMAN SIGNATURES: {name}."
+    waiting = f"{sentences.AWAITS_APPROVAL}: {name}."
     causes = _build_denial_status_causes("Pending", name, needs_human=True)
     able = request_state.tally.remaining_reviewers if request_state else ()
     who = f"Who can approve: {format_truncated_list(able, _MAX_NAMES_LISTED) or 'nobody'}."
@@ -209,7 +209,7 @@ def deny_workaround_after_denial(
     namespace = target.name if target.kind == NAMESPACES else target.namespace
     rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
     if namespace_block.until is None:
-        outcome, opening = "Pending", f"WAITING FOR HUMAN SIGNATURES: {name}."
+        outcome, opening = "Pending", f"{sentences.AWAITS_APPROVAL}: {name}."
         then = f"While that request is pending, {rule}. Tell the person you work for, who can withdraw it."
     else:
         outcome, words = (

@@ -97,6 +97,7 @@ class BreakGlassReconciler:
             Notification(
                 f"{_TITLES[reason]} on {escape_markup(cluster_state.cluster.name)}",
                 "\n".join([escape_markup(message), *command]),
+                tone="success" if reason == "GlassWhole" else "warning",
             )
         )
         await self._event_recorder.record_event(

@@ -5,7 +5,7 @@ notifications, and the Protocol that sends notifications.
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, Literal, Protocol
 
 from countersign.api.names import GROUP, VERSION
 from countersign.api.types import Meta, Target
@@ -68,6 +68,12 @@ class Notification:
     title: str
     text: str
     needs_action: bool = False
+    tone: Literal["success", "info", "warning"] = "info"
+    """Services show it as a colour or a severity. One that needs action is always a warning."""
+
+    @property
+    def is_warning(self) -> bool:
+        return self.needs_action or self.tone == "warning"
 
 
 class NotificationSender(Protocol):

@@ -12,6 +12,7 @@ from typing import Final
 from countersign.api import sentences
 from countersign.api.names import API_ROOT, GROUP, VERSION
 from countersign.api.outcomes import Outcome
+from countersign.api.protected_kinds import IDENTITIES
 from countersign.api.status import read_change_request_progress, read_condition, read_conditions
 from countersign.api.status_types import StatusCondition
 from countersign.api.suspension import (
@@ -19,8 +20,9 @@ from countersign.api.suspension import (
     POLICY,
     REQUEST_CONDITION,
     describe_suspension,
+    find_resumed_suspension_id,
 )
-from countersign.api.types import AgentIdentity, Meta, Suspension, Target
+from countersign.api.types import AgentIdentity, ChangeRequest, Meta, Suspension, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import ApiError, Clock, NotFoundError
@@ -244,18 +246,21 @@ class SuspensionReconciler:
     async def _mark_requests_of_suspended_agents(
         self, cluster_state: Snapshot, identities: Mapping[str, AgentIdentity]
     ) -> None:
-        """Set a condition on the open change requests of suspended agents, so that reviewers see
-        the suspension, and remove it afterwards.
+        """Set a condition on the open change requests of suspended agents, and on those that
+        would resume one, so that reviewers see the suspension. Remove it afterwards.
         """
         for request in tuple(cluster_state.requests.values()) if identities else ():
-            agents = [identities[name] for name in request.requester.agents if name in identities]
+            names = request.requester.agents
+            if request.target.kind == IDENTITIES:
+                names = (request.target.name,)
+            agents = [identities[name] for name in names if name in identities]
             if not agents:
                 continue
             meta = request.meta
             status = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
             is_marked = REQUEST_CONDITION in read_conditions(status)
             wanted = (
-                _build_change_request_conditions(agents)
+                _build_change_request_conditions(request, agents)
                 if read_change_request_progress(status).outcome in _OPEN_OUTCOMES
                 else ()
             )
@@ -280,15 +285,18 @@ def _build_suspension_unenforced_condition(suspension: Suspension) -> Condition:
 
 
 def _build_change_request_conditions(
-    suspended_agents: Collection[AgentIdentity],
+    request: ChangeRequest, agents: Collection[AgentIdentity]
 ) -> tuple[Condition, ...]:
-    for agent in suspended_agents:
-        if agent.suspension is not None:
-            message = (
-                f"The agent {agent.meta.name} was suspended {describe_suspension(agent.suspension)}. "
-                "It cannot use an approval until it is resumed."
-            )
-            return (Condition(REQUEST_CONDITION, holds=True, reason="Suspended", message=message),)
+    for agent in agents:
+        if agent.suspension is None:
+            continue
+        name = agent.meta.name
+        message = f"The agent {name} was suspended {describe_suspension(agent.suspension)}."
+        if name in request.requester.agents:
+            message += " It cannot use an approval until it is resumed."
+        elif find_resumed_suspension_id(request.change.lines) != agent.suspension.id:
+            continue
+        return (Condition(REQUEST_CONDITION, holds=True, reason="Suspended", message=message),)
     return ()
 
 
@@ -303,4 +311,5 @@ def _build_suspension_notification(
         f"{escape_markup(agents)} {what} on {escape_markup(cluster)}",
         escape_markup(message),
         needs_action=state == "NotInForce",
+        tone="success" if state == "Resumed" else "warning",
     )

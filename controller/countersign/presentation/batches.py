@@ -15,6 +15,7 @@ from countersign.presentation.change_requests import (
     adds_only_self_confirmation_keys,
     format_time_ago,
 )
+from countersign.presentation.contents import describe_secrets
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
@@ -137,11 +138,11 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         ]
         rows.append(BatchRow(request, title, [line for line in lines if line]))
     checked = [at for each in requests if get_usage_state(each) and (at := each.review.at)]
+    namespaces = [each for each in requests if each.is_deletion and each.target.is_namespace]
     deletions: list[Line] = [
         (Alert("Permanently lost with each:"), f" {'; '.join(shared_losses)}.")
         * bool(shared_losses),
-        ("Secrets: cannot be listed.",)
-        * any(each.is_deletion and each.target.is_namespace for each in requests),
+        (describe_secrets(namespaces),) * bool(namespaces),
     ]
     shared = drop_empty_facts(
         Fact(DELETES, [line for line in deletions if line]),

@@ -1,15 +1,15 @@
 """The objects that a deletion removes, as one sentence and as a table."""
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.status_types import Loss, LossKind
-from countersign.presentation.recoverability import format_size
+from countersign.presentation.recoverability import are_secrets_restorable, format_size
 from countersign.presentation.request_view import ContentsView, RequestView
 from countersign.presentation.text import format_count
 from countersign.presentation.titles import KIND_NAMES, format_kind
 
-SECRETS_UNLISTED: Final = "cannot be listed"
 _KINDS: Final = {kind.partition(".")[0]: name for kind, name in KIND_NAMES.items()}
 _ORDER: Final = {resource: place for place, resource in enumerate(_KINDS)}
 _CA_BUNDLES: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
@@ -46,6 +46,13 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
         for each in list_namespace_contents(change_request)
         if not (skip_pvcs and each.resource == "persistentvolumeclaims")
     )
+
+
+def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
+    """Countersign has no permission to list Secrets, but can record each one as it is deleted."""
+    if all(map(are_secrets_restorable, namespace_deletions)):
+        return "Secrets: cannot be listed, but can be restored."
+    return "Secrets: cannot be listed."
 
 
 def may_namespace_contain_only_secrets(change_request: RequestView) -> bool:
@@ -89,8 +96,9 @@ def list_deleted_resources_for_table(change_request: RequestView) -> list[Resour
             rows.append(
                 ResourceRow(_KINDS.get(each.resource, each.resource), names, str(each.total))
             )
-    used = ", ".join(change_request.review.secrets)
-    return [*rows, ResourceRow("Secret", used and f"workloads use {used}", SECRETS_UNLISTED)]
+    if used := ", ".join(change_request.review.secrets):
+        rows.append(ResourceRow("Secret", f"workloads use {used}", ""))
+    return rows
 
 
 def _describe_lost_resource(loss: Loss) -> ResourceRow:

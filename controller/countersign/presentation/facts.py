@@ -13,10 +13,11 @@ from countersign.api.outcomes import Outcome, UsageState
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
-    SECRETS_UNLISTED,
+    describe_secrets,
     may_namespace_contain_only_secrets,
     summarize_namespace_objects,
 )
+from countersign.presentation.kinds import RequestKind, find_kind
 from countersign.presentation.recoverability import (
     Recoverability,
     assess_recoverability,
@@ -45,6 +46,7 @@ UNDO: Final = "Undo"
 ALSO_TRIED: Final = "Also tried"
 
 PERMANENTLY_LOST: Final = Alert("Permanently lost:")
+_TOLD_BY_TITLE: Final = (RequestKind.DELETE, RequestKind.SCALE_TO_ZERO, RequestKind.RESUME_AGENT)
 
 
 def list_key_facts_for_reviewer(change_request: RequestView, now: datetime) -> list[Fact]:
@@ -169,17 +171,18 @@ def _describe_object_recovery(
         lines.append(("What it has deployed stays, because it has no finalizer of Argo CD.",))
     if not target.is_namespace:
         return lines
+    secrets = describe_secrets([change_request])
     if may_namespace_contain_only_secrets(change_request):
         warning = " It looks empty, but may hold the only copy of a key or password."
-        return [*lines, (Alert(f"Secrets: {SECRETS_UNLISTED}."), warning)]
-    return [*lines, (f"Secrets: {SECRETS_UNLISTED}.",)]
+        return [*lines, (Alert(secrets), warning)]
+    return [*lines, (secrets,)]
 
 
 def describe_changes(change_request: RequestView) -> Fact:
     """The signed lines, unless the title or a warning already shows them."""
     if change_request.is_triggered_deletion:
         return make_titled_fact(CHANGES, *change_request.change_lines[1:])
-    if change_request.is_deletion or change_request.is_scale_to_zero:
+    if find_kind(change_request) in _TOLD_BY_TITLE:
         return Fact(CHANGES, [])
     if change_request.is_subresource_access:
         return make_titled_fact("Details", *change_request.change_lines[1:])

@@ -99,6 +99,13 @@ def assess_recoverability(change_request: RequestView, now: datetime) -> Recover
     )
 
 
+def are_secrets_restorable(request: RequestView) -> bool:
+    """Whether the operator promises to record the Secrets of a deleted namespace."""
+    retention = request.retention
+    is_promised = any("with Secrets" in each for each in retention.restorable_items)
+    return is_promised and not any("Secrets" in each for each in retention.lost)
+
+
 def format_volume_size_and_count(change_request: RequestView) -> str:
     """Such as "500 GiB on 1 volume"; "" if the target has no volume."""
     count, size = (

@@ -4,11 +4,12 @@ from collections.abc import Collection
 from datetime import datetime
 
 from countersign.presentation.contents import (
-    SECRETS_UNLISTED,
+    describe_secrets,
     may_namespace_contain_only_secrets,
     summarize_namespace_objects,
 )
 from countersign.presentation.facts import PERMANENTLY_LOST
+from countersign.presentation.kinds import RequestKind, find_kind
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.text import Alert, Line, Strong, truncate
@@ -27,6 +28,8 @@ def summarize_effect_of_change(
     change_request: RequestView, now: datetime, shared_losses: Collection[str] = ()
 ) -> Line:
     """What it deletes, or the first line of its change. `shared_losses` are stated elsewhere."""
+    if find_kind(change_request) is RequestKind.RESUME_AGENT:
+        return (truncate(change_request.suspension, 240),)
     found = assess_recoverability(change_request, now)
     if found is None:
         if change_request.is_scale_to_zero or not change_request.change_lines:
@@ -59,7 +62,7 @@ def summarize_effect_of_change(
     if lost := [each for each in found.lost if each not in shared_losses]:
         parts += [" " * bool(parts), PERMANENTLY_LOST, f" {'; '.join(lost)}."]
     if may_namespace_contain_only_secrets(change_request):
-        parts += [" ", Alert(f"Secrets: {SECRETS_UNLISTED}.")]
+        parts += [" ", Alert(describe_secrets([change_request]))]
     return tuple(parts)
 
 

@@ -3,15 +3,37 @@
 from typing import Final
 
 from countersign.api.names import GROUP
+from countersign.presentation.kinds import RequestKind, find_kind
 from countersign.presentation.request_view import RequestView, TargetView
 from countersign.presentation.text import format_count
 
-_ACTIONS: Final = {
-    "erase": "Delete or empty",
-    "exec": "Exec into",
-    "token": "Get a token of",
-    "login": "Log in to a cloud as",
+_TITLES: Final = {
+    RequestKind.DELETE: "Delete {kind}",
+    RequestKind.TRIGGER_DELETION: "Let another tool delete {kind}",
+    RequestKind.SCALE_TO_ZERO: "Scale {kind}",
+    RequestKind.RELABEL_NAMESPACE: "Reduce the protection of namespace",
+    RequestKind.CREATE_ENVIRONMENT: "Create ProtectedEnvironment",
+    RequestKind.UPDATE_ENVIRONMENT: "Update ProtectedEnvironment",
+    RequestKind.DELETE_ENVIRONMENT: "Delete ProtectedEnvironment",
+    RequestKind.END_LOCKDOWN: "End the lockdown in ProtectedEnvironment",
+    RequestKind.UPDATE_AGENT: "Update AgentIdentity",
+    RequestKind.DELETE_AGENT: "Delete AgentIdentity",
+    RequestKind.RESUME_AGENT: "Resume agent",
+    RequestKind.CREATE_REVIEWER: "Create Reviewer",
+    RequestKind.UPDATE_REVIEWER: "Update Reviewer",
+    RequestKind.ADD_CONFIRMING_KEY: "Add a confirming key for",
+    RequestKind.EXEC: "Exec into Pod",
+    RequestKind.GET_TOKEN: "Get a token of ServiceAccount",
+    RequestKind.RUN_WORKLOAD: "Run {kind}",
+    RequestKind.ERASE_SECRET: "Delete or empty Secret",
+    RequestKind.CHANGE_SOURCE: "Change what Flux deploys from {kind}",
+    RequestKind.RESUME_SYNC: "Resume the sync of {kind}",
+    RequestKind.TURN_ON_PRUNING: "Turn on pruning for {kind}",
+    RequestKind.CLOUD_LOGIN: "Log in to a cloud as ServiceAccount",
+    RequestKind.ANNOTATE_CLOUD_ACCOUNT: "Change the annotations of cloud ServiceAccount",
+    RequestKind.UNKNOWN: "{action} {kind}",
 }
+"""The words before the target's name."""
 KIND_NAMES: Final = {
     "namespaces": "namespace",
     "deployments.apps": "Deployment",
@@ -38,11 +60,14 @@ KIND_NAMES: Final = {
 def format_kind(target: TargetView) -> str:
     if target.kind in KIND_NAMES:
         return KIND_NAMES[target.kind]
+    from countersign.api.deployers import SOURCES  # noqa: PLC0415  # imported lazily: slow to load
     from countersign.api.protected_kinds import KINDS  # noqa: PLC0415  # imported lazily: loading this module's dataclasses takes 50 ms
     from countersign.api.types import GroupResource  # noqa: PLC0415  # imported lazily: slow to load
 
-    known = KINDS.get(GroupResource(target.group, target.resource))
-    return known.display_name if known else target.resource
+    kind = GroupResource(target.group, target.resource)
+    if kind in KINDS:
+        return KINDS[kind].display_name
+    return next((name for name, source in SOURCES.items() if source == kind), target.resource)
 
 
 def format_target(target: TargetView) -> str:
@@ -52,22 +77,21 @@ def format_target(target: TargetView) -> str:
 def split_title_around_target_name(change_request: RequestView) -> tuple[str, str, str]:
     """The words before the target's name, the name, and the words after it."""
     target = change_request.target
-    if change_request.is_scale_to_zero:
-        # A request to scale to zero has one diff line, which contains the current number of
-        # replicas (decision/replicas.py).
-        count = (
-            "".join(change_request.change_lines)
-            .removeprefix("spec.replicas: ")
-            .removesuffix(" -> 0")
-        )
-        before = f" from {format_count(int(count), 'replica')}" if count.isdecimal() else ""
-        return f"Scale {format_kind(target)} ", target.full_name, f"{before} to zero"
+    kind = find_kind(change_request)
     action = target.subresource or change_request.operation
-    return (
-        f"{_ACTIONS.get(action, action.capitalize())} {format_kind(target)} ",
-        target.full_name,
-        "",
-    )
+    before = _TITLES[kind].format(kind=format_kind(target), action=action.capitalize())
+    after = ""
+    if kind is RequestKind.SCALE_TO_ZERO:
+        after = _describe_replicas(change_request)
+    return f"{before} ", target.full_name, after
+
+
+def _describe_replicas(request: RequestView) -> str:
+    """The request's only line has the current number of replicas (decision/scale_to_zero.py)."""
+    count = "".join(request.change_lines).removeprefix("spec.replicas: ").removesuffix(" -> 0")
+    if count.isdecimal():
+        return f" from {format_count(int(count), 'replica')} to zero"
+    return " to zero"
 
 
 def format_title(change_request: RequestView) -> str:

@@ -4,13 +4,11 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from countersign.api.suspension import find_resumed_suspension_id
 from countersign.kube.words import format_truncated_list
-from countersign.presentation.change_requests import (
-    TRUNCATION_PATTERN,
-    adds_only_self_confirmation_keys,
-    format_time_ago,
-)
+from countersign.presentation.change_requests import TRUNCATION_PATTERN, format_time_ago
 from countersign.presentation.cloud import describe_credential_expiry
+from countersign.presentation.kinds import RequestKind, ends_lockdown, find_kind
 from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.request_view import LabelChangeView, RequestView
 from countersign.presentation.text import Alert, Code, Line, truncate
@@ -19,11 +17,6 @@ _MAX_SIGNS: Final = 2
 _MAX_LABEL_LENGTH: Final = 60
 """Agents write labels, so they must not be able to fill a phone's screen with them."""
 _AFTER_RETENTION: Final = "If that happens after the retention has ended, the data is lost."
-_PROTECTION_CHANGES: Final = {
-    "protectedenvironments": ("Removes protection", "It weakens a ProtectedEnvironment."),
-    "agentidentities": ("Changes protection", "It changes who counts as an agent or its sponsor."),
-    "reviewers": ("Changes reviewers", "It changes whose approvals count."),
-}
 
 
 class RequestWarning(NamedTuple):
@@ -33,6 +26,34 @@ class RequestWarning(NamedTuple):
     @property
     def line(self) -> Line:
         return (Alert(f"{self.headline}:"), " ", *self.detail)
+
+
+_ENDS_LOCKDOWN: Final = RequestWarning(
+    "Ends a lockdown",
+    ("Agents can make protected changes again. Approve it only after the tampering is explained.",),
+)
+_CHANGES_REVIEWERS: Final = RequestWarning(
+    "Changes reviewers", ("It changes whose approvals count.",)
+)
+_FIXED_WARNINGS: Final = {
+    RequestKind.CREATE_ENVIRONMENT: RequestWarning(
+        "Removes protection", ("The identities in spec.except can register Reviewers alone.",)
+    ),
+    RequestKind.DELETE_ENVIRONMENT: RequestWarning(
+        "Removes protection", ("Its namespaces keep only the protection of other environments.",)
+    ),
+    RequestKind.END_LOCKDOWN: _ENDS_LOCKDOWN,
+    RequestKind.DELETE_AGENT: RequestWarning(
+        "Removes protection", ("Its identities no longer count as this agent.",)
+    ),
+    RequestKind.CREATE_REVIEWER: _CHANGES_REVIEWERS,
+    RequestKind.UPDATE_REVIEWER: _CHANGES_REVIEWERS,
+}
+_ACCESS_HEADLINES: Final = {
+    RequestKind.ERASE_SECRET: "Irreversible",
+    RequestKind.RESUME_SYNC: "May delete objects",
+    RequestKind.TURN_ON_PRUNING: "May delete objects",
+}
 
 
 def list_warnings(change_request: RequestView, now: datetime) -> list[RequestWarning]:
@@ -63,21 +84,7 @@ def _warn_about_target(change_request: RequestView, now: datetime) -> Iterator[R
 
 
 def _warn_about_change(change_request: RequestView, now: datetime) -> Iterator[RequestWarning]:
-    target = change_request.target
-    if (
-        target.is_countersign_resource
-        and target.resource in _PROTECTION_CHANGES
-        and not adds_only_self_confirmation_keys(change_request)
-    ):
-        headline, detail = _PROTECTION_CHANGES[target.resource]
-        yield RequestWarning(headline, (detail,))
-    # An update of a namespace only needs approval if it takes the namespace out of a
-    # ProtectedEnvironment.
-    if change_request.operation == "UPDATE" and target.is_namespace:
-        left = format_truncated_list(change_request.environments, 3)
-        yield RequestWarning(
-            "Removes protection", (f"The namespace leaves ProtectedEnvironment {left}.",)
-        )
+    yield from _warn_about_protection(change_request)
     if change_request.operation != "DELETE" and any(
         map(TRUNCATION_PATTERN.search, change_request.change_lines)
     ):
@@ -92,10 +99,38 @@ def _warn_about_change(change_request: RequestView, now: datetime) -> Iterator[R
             (f"A label or annotation changes. {consequence} {_AFTER_RETENTION}",),
         )
     if change_request.is_subresource_access:
-        headline = "Irreversible" if target.subresource == "erase" else "Grants access"
+        headline = _ACCESS_HEADLINES.get(find_kind(change_request), "Grants access")
         yield RequestWarning(headline, change_request.change_lines[:1])
     if expiry := describe_credential_expiry(change_request, now):
         yield RequestWarning("Cloud access ends", (expiry,))
+
+
+def _warn_about_protection(request: RequestView) -> Iterator[RequestWarning]:
+    kind = find_kind(request)
+    lines = request.change_lines
+    if kind in _FIXED_WARNINGS:
+        yield _FIXED_WARNINGS[kind]
+    if kind is RequestKind.RELABEL_NAMESPACE:
+        left = format_truncated_list(request.environments, 3)
+        yield RequestWarning(
+            "Removes protection", (f"The namespace leaves ProtectedEnvironment {left}.",)
+        )
+    # The lines of the spec come first, so a long change cannot hide all of them.
+    spec = [line for line in lines if line.startswith("spec.")]
+    if kind is RequestKind.UPDATE_ENVIRONMENT:
+        if any(map(ends_lockdown, spec)):
+            yield _ENDS_LOCKDOWN
+        if not all(map(ends_lockdown, spec)):
+            yield RequestWarning("Changes protection", ("It may weaken a ProtectedEnvironment.",))
+    if kind is RequestKind.UPDATE_AGENT:
+        if spec:
+            yield RequestWarning(
+                "Changes protection", ("It changes who counts as an agent or its sponsor.",)
+            )
+        if find_resumed_suspension_id(lines):
+            yield RequestWarning(
+                "May resume the agent", ("It also sets the annotation that ends a suspension.",)
+            )
 
 
 def _describe_signs_of_production(signs: Sequence[tuple[str, str]]) -> Line:

@@ -57,7 +57,7 @@ def test_show_prints_the_requests_details_and_the_text_to_sign():
         "                 Load balancer: payments/front (192.0.2.1)",
         "                 Pod: web-0, web-1 and 1 more (3)",
         "                 Service: 1",
-        "                 Secret: workloads use tls (cannot be listed)",
+        "                 Secret: workloads use tls",
         "Labels           env=production",
         "                 team=billing",
         "Username         system:serviceaccount:agents:kiro",

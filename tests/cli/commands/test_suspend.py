@@ -6,11 +6,12 @@ import io
 import json
 from copy import deepcopy
 from datetime import timedelta
+from functools import partial
 
 import pytest
 
 from countersign.cli.commands.doctor_setup import FindingState
-from countersign.cli.commands.resume import resume_agents
+from countersign.cli.commands.resume import resume_agents, resume_command
 from countersign.cli.commands.suspend import suspend_agents, suspend_command
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.suspended_agents import build_unsuspended_agent_warnings, check_suspensions
@@ -20,6 +21,7 @@ from tests.support.world import InMemoryCluster, ManualClock
 
 KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
 FORBIDDEN = 'Error from server (Forbidden): User "bob" cannot do that'
+WAITING = "denied the request: WAITING FOR HUMAN SIGNATURES: update-kiro-3f9a1c2e. If you are"
 POLICIES = "admissionregistration.k8s.io"
 
 
@@ -32,6 +34,7 @@ class FakeSuspensionCluster:
         self.clock, self.screen = ManualClock(InMemoryCluster()), io.StringIO()
         self.operator, self.loads, self.patch_error = True, True, ""
         self.unreadable, self.authorized = "", True
+        self.annotated = []
         spec = {"sponsors": ["alice"], "subjects": [KIRO]}
         self.kiro = {"metadata": {"name": "kiro"}, "spec": spec, "status": {}}
         self.lists = {"agentidentities": [self.kiro], "clusterroles": [], "clusterrolebindings": []}
@@ -58,6 +61,11 @@ class FakeSuspensionCluster:
         return {"items": deepcopy(self.lists.get(last, []))}
 
     def run_text(self, *arguments):
+        if arguments[0] == "annotate":
+            if not self.authorized:
+                raise KubectlError(FORBIDDEN, FORBIDDEN)
+            self.annotated.append(arguments[-2:])
+            return
         if self.patch_error:
             raise KubectlError(self.patch_error, self.patch_error)
         [patch] = [json.loads(each[8:]) for each in arguments if each.startswith("--patch=")]
@@ -184,6 +192,33 @@ def test_resume_waits_for_the_operator(cluster):
     with pytest.raises(CountersignError, match="cannot write yet"):
         cluster.run(resume_agents, "kiro")
     assert "Resumed" not in cluster.shown
+
+
+@pytest.mark.parametrize(
+    ("denial", "reason", "is_authorized", "words", "is_stored"),
+    [
+        (WAITING, "fixed", True, "Reviewers see your reason in update-kiro-3f9a1c2e.", True),
+        (WAITING, "", True, 'resume kiro --reason "WHY"', False),
+        (WAITING, "fixed", False, "tell the reviewers yourself", False),
+        ("REJECTED BY A HUMAN: update-kiro-3f9a1c2e. Stop", "fixed", True, "", False),
+    ],
+)
+def test_resume_gives_its_reason_to_a_pending_request(
+    cluster, denial, reason, is_authorized, words, is_stored
+):
+    cluster.run(suspend_agents, "kiro")
+    cluster.patch_error = denial
+    cluster.authorized = is_authorized
+    assert cluster.run(partial(resume_agents, reason=reason), "kiro") == 1
+    assert words in cluster.shown
+    stored = ("update-kiro-3f9a1c2e", "kube-countersign.dev/reason=fixed")
+    assert cluster.annotated == [stored] * is_stored
+
+
+def test_resume_checks_the_length_of_its_reason_first(capsys):
+    with pytest.raises(SystemExit, match="2"):
+        resume_command(["kiro", "--reason", "x" * 501])
+    assert "at most 500 characters" in capsys.readouterr().err
 
 
 def test_undo_suggests_suspend_only_for_an_active_agent(cluster):

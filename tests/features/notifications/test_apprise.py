@@ -32,6 +32,13 @@ def test_json_webhook_receives_title_message_and_type():
     )
 
 
+@pytest.mark.parametrize("tone", ["success", "info", "warning"])
+def test_tone_is_sent_as_the_type(tone):
+    with run_http_server() as (port, received):
+        AppriseSender().send(f"json://127.0.0.1:{port}", Notification("a", "b", tone=tone))
+    assert [message["type"] for _, message in received] == [tone]
+
+
 def test_notifications_use_the_configured_http_proxy(monkeypatch):
     """Users set the proxy variables with the chart value operator.extraEnv."""
     for name in ("NO_PROXY", "no_proxy", "http_proxy", "https_proxy"):

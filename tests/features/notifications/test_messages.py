@@ -65,7 +65,7 @@ def test_update_notification_lists_the_changed_lines():
         change=Change(lines=tuple(f"line {number}" for number in range(7))),
     )
     assert (
-        "What changes: line 0; line 1; line 2; line 3; line 4; and 2 more"
+        "Changes: line 0; line 1; line 2; line 3; line 4; and 2 more"
         in build_request_notification(change, WAITS, "", NOW).text
     )
 
@@ -77,7 +77,7 @@ def test_notification_lists_namespaces_that_lose_protection_before_other_changes
         environments=("payments-prod",),
         change=Change(lines=("line " * 100,) * 7),
     )
-    told = "The namespace leaves payments-prod, which no longer protects it. What changes: line"
+    told = "The namespace leaves ProtectedEnvironment payments-prod.\nChanges: line"
     assert told in build_request_notification(change, WAITS, "", NOW).text
 
 
@@ -100,6 +100,52 @@ def test_agent_text_cannot_inject_mentions_links_or_markup(attack):
     assert "://" not in shown
     assert "evil.example" not in shown
     assert ":r" not in shown
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "alice@example.com requested it.",
+        "It was suspended by Jo.Doe+k8s@mail.example.co.uk.",
+        "by first_last@allianz.example (on call)",
+        'sponsors: ["alice@example.com","bob@example.com"] -> ["bob"]',
+        "label tier=production",
+    ],
+)
+def test_addresses_and_labels_can_be_searched_for(text):
+    assert escape_markup(text) == text
+
+
+@pytest.mark.parametrize(
+    "attack",
+    [
+        "a@evil.example/sign",
+        "a@evil.example:8080",
+        "a@evil.example?x",
+        "https://a@evil.example",
+        "www.evil.example@example.com",
+        "@a@evil.example",
+        "a@example.com,evil.example",
+        "evil.\u0440\u0444",
+    ],
+)
+def test_a_link_cannot_pass_for_an_address(attack):
+    assert "evil." not in escape_markup(attack)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "tone"), [("Approved", "success"), ("Rejected", "info"), ("Expired", "info")]
+)
+def test_only_an_approval_is_a_success(outcome, tone):
+    assert build_request_notification(REQUEST, {"outcome": outcome}, "", NOW).tone == tone
+
+
+def test_warning_leads_a_combined_notification():
+    warning = Notification("Agent kiro suspended", "by bob", tone="warning")
+    approvals = [Notification("Approved: a", "done", tone="success")] * 20
+    combined = combine_notifications([*approvals, warning])
+    assert combined.title == "Agent kiro suspended, and 20 more"
+    assert combined.is_warning
 
 
 def test_agent_text_cannot_add_lines_to_a_notification():

@@ -230,6 +230,7 @@ def test_break_glass_announcement_start_and_end_are_each_reported(story, operato
         "Break-glass is active: people need no approval on prod-eu-1",
         "Break-glass has ended on prod-eu-1",
     ]
+    assert [news.tone for news in operator.news] == ["warning", "warning", "success"]
     records = [json.loads(line) for line in operator.log.lines[1:]]
     assert [record["glass"]["state"] for record in records] == [
         "GlassAnnounced",

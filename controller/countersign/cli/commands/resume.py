@@ -9,10 +9,14 @@ from functools import partial
 from json import dumps
 from typing import Final
 
+from countersign.api.names import ANNOTATION_REASON, MAX_REQUEST_REASON
+from countersign.api.sentences import parse_pending_request_name
 from countersign.api.suspension import ANNOTATION_RESUMED, is_suspended
 from countersign.api.views import read_agent
-from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.program_name import get_program_name
+from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.suspended_agents import (
     IDENTITIES,
     add_agent_arguments,
@@ -28,7 +32,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
 
 _EXAMPLES: Final = """\
-  {program} resume kiro
+  {program} resume kiro --reason "its prompt is fixed"
   {program} resume --all"""
 _POLL_SECONDS: Final = 0.2
 _TIMEOUT_SECONDS: Final = 30.0
@@ -44,9 +48,19 @@ def resume_command(arguments: Sequence[str]) -> int:
         _EXAMPLES,
     )
     add_agent_arguments(parser, "resume all suspended agents")
+    parser.add_argument(
+        "--reason",
+        type=parse_text_argument,
+        default="",
+        metavar="TEXT",
+        help="why the agent may write again; reviewers see it, if resuming requires approval",
+    )
     options = parser.parse_args(arguments)
+    names = parse_agent_names(parser, options)
+    if len(options.reason) > MAX_REQUEST_REASON:
+        parser.error(f"shorten --reason to at most {MAX_REQUEST_REASON} characters")
     return resume_agents(
-        build_kubectl(options), Terminal(), SystemClock(), parse_agent_names(parser, options)
+        build_kubectl(options), Terminal(), SystemClock(), names, reason=options.reason
     )
 
 
@@ -56,6 +70,8 @@ def resume_agents(
     clock: Clock,
     names: Sequence[str],
     pause: Callable[[float], None] = time.sleep,
+    *,
+    reason: str = "",
 ) -> int:
     """An empty `names` resumes all agents. Raises CountersignError."""
     known = list_identities(cluster)
@@ -74,10 +90,14 @@ def resume_agents(
     errors = run_concurrently(
         *(partial(_request_resume, cluster, name, known[name]) for name in agents)
     )
-    for error in filter(None, errors):
+    for name, error in zip(agents, errors, strict=True):
+        if error is None:
+            continue
         if error.is_rbac_denial:
             raise CountersignError(_NO_PERMISSION) from error
         print_error(error)
+        if request := parse_pending_request_name(error.answer):
+            terminal.print_line(_give_reason(cluster, name, request, reason))
     ended = {
         name: _get_suspension_id(known[name])
         for name, error in zip(agents, errors, strict=True)
@@ -104,6 +124,19 @@ def _request_resume(cluster: KubectlClient, name: str, identity: JsonObject) -> 
     except KubectlError as error:
         return error
     return None
+
+
+def _give_reason(cluster: KubectlClient, agent: str, request: str, reason: str) -> str:
+    """Stores the reason on the change request. Returns what to tell the user."""
+    if not reason:
+        return f'To give reviewers a reason, or change it: {get_program_name()} resume {agent} --reason "WHY"'
+    try:
+        cluster.run_text(
+            "annotate", "--overwrite", CHANGE_REQUESTS, request, f"{ANNOTATION_REASON}={reason}"
+        )
+    except KubectlError as error:
+        return f"Your reason could not be added to {request}, so tell the reviewers yourself. Error: {error}"
+    return f"Reviewers see your reason in {request}."
 
 
 def _wait_until_resumed(

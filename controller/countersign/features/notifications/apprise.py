@@ -53,7 +53,7 @@ class AppriseSender:
             return fault
         sender = Apprise(asset=service.asset)
         sender.add(service)
-        kind = NotifyType.WARNING if notification.needs_action else NotifyType.SUCCESS
+        kind = NotifyType.WARNING if notification.is_warning else NotifyType(notification.tone)
         result = sender.notify(
             title=notification.title,
             body=notification.text,

@@ -8,23 +8,25 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.api.protected_kinds import NAMESPACES, SCALABLE_KINDS, SERVICES
+from countersign.api.protected_kinds import SCALABLE_KINDS, SERVICES
 from countersign.api.types import Approval, ChangeRequest
 from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import Address
 from countersign.kube.document import JsonObject
 from countersign.operator.reports import Notification
 from countersign.presentation.facts import (
+    WARNING,
+    describe_changes,
     describe_deletion,
     describe_environments,
     describe_how_to_undo,
-    describe_warnings,
     describe_whether_target_is_in_use,
 )
 from countersign.presentation.markup import escape_markup
-from countersign.presentation.request_view import parse_change_request_view
-from countersign.presentation.text import Fact
-from countersign.presentation.titles import format_title_with_cluster
+from countersign.presentation.request_view import RequestView, parse_change_request_view
+from countersign.presentation.text import Fact, make_titled_fact
+from countersign.presentation.titles import format_target, format_title_with_cluster
+from countersign.presentation.warnings import list_warnings
 
 # The maximum number of notifications that are combined into one message
 _MAX_BATCH_SHOWN: Final = 10
@@ -43,27 +45,24 @@ def build_request_notification(
     recoverability = _format_request_details([describe_deletion(view, now)])
     if outcome == Outcome.EXECUTED and view.is_deletion:
         undo = describe_how_to_undo(view, now)
+        target = escape_markup(f"{format_target(view.target)} on {view.cluster}")
         return Notification(
-            f"{_describe_executed_deletion(request)}: {what.partition(' ')[2]}",
+            f"{_describe_executed_deletion(request)}: {target}",
             "\n".join([escape_markup(view.message), *recoverability, *undo, *link]),
+            tone="success",
         )
     if outcome != Outcome.PENDING:
-        return Notification(f"{outcome}: {what}", "\n".join([escape_markup(view.message), *link]))
+        is_approved = outcome in (Outcome.APPROVED, Outcome.EXECUTED)
+        return Notification(
+            f"{outcome}: {what}",
+            "\n".join([escape_markup(view.message), *link]),
+            tone="success" if is_approved else "info",
+        )
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
     sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
-        *(
-            _format_request_details(
-                [
-                    describe_environments(view),
-                    describe_warnings(view, now),
-                    describe_whether_target_is_in_use(view, now),
-                ]
-            )
-            if view.is_deletion or view.is_scale_to_zero
-            else [escape_markup(_describe_change(request))]
-        ),
+        *_format_request_details(_list_facts(view, now)),
         escape_markup(f"{who}{sponsors} requested it."),
         *recoverability,
         f"Review it before {request.expires_at:%Y-%m-%d %H:%M} UTC:",
@@ -135,14 +134,15 @@ def build_address_removed_notification(address: Address, cluster: str) -> Notifi
         f"Notifications for {address.name} about {cluster} no longer go to this address",
         "Somebody removed this address from Countersign's Secret. If you did not expect that, tell your platform team.\n"
         "To list pending change requests: kubectl countersign",
+        tone="warning",
     )
 
 
 def combine_notifications(notifications: Sequence[Notification]) -> Notification:
-    """Combines the notifications into one, beginning with those that need action."""
+    """Combines the notifications into one, beginning with those that need action, then warnings."""
     if len(notifications) == 1:
         return notifications[0]
-    ordered = sorted(notifications, key=lambda each: not each.needs_action)
+    ordered = sorted(notifications, key=lambda each: (not each.needs_action, not each.is_warning))
     parts = [f"{each.title}\n{each.text}" for each in ordered[:_MAX_BATCH_SHOWN]]
     if sum(each.needs_action for each in notifications) > 1:
         parts.insert(0, "To review related requests together: kubectl countersign")
@@ -154,6 +154,7 @@ def combine_notifications(notifications: Sequence[Notification]) -> Notification
         f"{ordered[0].title}, and {len(notifications) - 1} more",
         "\n\n".join(parts),
         needs_action=ordered[0].needs_action,
+        tone=ordered[0].tone,
     )
 
 
@@ -180,24 +181,18 @@ def _describe_executed_deletion(request: ChangeRequest) -> str:
     )
 
 
-def _describe_change(request: ChangeRequest) -> str:
-    """The loss of protection comes first, since an agent could hide it behind other changes."""
-    if request.target.is_service_account_access:
-        return " ".join([*request.change.lines[:1], _join_truncated(request.change.lines[1:])])
-    left = (
-        f"The namespace leaves {_join_truncated(request.environments)}, which no longer protects it. "
-        if _is_namespace_relabel(request)
-        else ""
-    )
-    return f"{left}What changes: {_join_truncated(request.change.lines)}"
-
-
-def _is_namespace_relabel(request: ChangeRequest) -> bool:
-    """Whether the request removes a namespace from environments by changing its labels.
-
-    No other update of a namespace requires approval.
+def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
+    """Each warning has its own line, so that a long one cannot push another out. They come before
+    the changes, behind which an agent could hide them.
     """
-    return request.operation == "UPDATE" and request.target.kind == NAMESPACES
+    changes = describe_changes(request)
+    listed = _join_truncated(["".join(line) for line in changes.lines])
+    return [
+        describe_environments(request),
+        *(Fact(WARNING, [each.line]) for each in list_warnings(request, now)),
+        describe_whether_target_is_in_use(request, now),
+        make_titled_fact(changes.title, listed),
+    ]
 
 
 def _join_truncated(parts: Sequence[str]) -> str:
