@@ -137,7 +137,9 @@ def test_request_to_resume_shows_the_suspension_and_the_owners_reason(
         [request] = set(re.findall(r"update-\S*-[0-9a-f]{8}\b", said))
         run_plugin(owner, f"resume {agent} --reason prompt-fixed", 1)
         url = path("changerequests", request)
-        waiting.until(lambda: cluster.condition(url, "AgentSuspended"), "the suspension")
+        waiting.until(
+            lambda: cluster.condition(url, "AgentSuspended")["status"] == "True", "the suspension"
+        )
         facts = run_plugin(admin, f"show {request}").partition("\n\n")[0]
         assert f"Resume agent {agent} on " in facts
         assert f"was suspended by {ADMIN['name']} " in " ".join(facts.split())

@@ -26,6 +26,7 @@ from countersign.decision_log.writer import StreamDecisionLog
 from countersign.kube.api import Clock
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import ServerClock
+from countersign.kube.document import JsonObject, get_string
 from countersign.operator import handlers
 from countersign.operator.break_glass import BreakGlassReconciler, build_break_glass_condition
 from countersign.operator.certificate import CertificateRotator
@@ -241,6 +242,15 @@ def _build_agent_suspension_loop(
     woken = asyncio.Event()
     operator_context.watches.add_listener(
         get_collection_path("agentidentities"), lambda *_: woken.set()
+    )
+
+    def wake_for_request_to_resume(event: str, request: JsonObject) -> None:
+        target = get_string(request, "spec", "target", "resource")
+        if event == "ADDED" and target == "agentidentities":
+            woken.set()
+
+    operator_context.watches.add_listener(
+        get_collection_path("changerequests"), wake_for_request_to_resume
     )
     suspensions = SuspensionReconciler(
         operator_context.api,
