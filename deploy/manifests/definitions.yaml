@@ -399,7 +399,8 @@ spec:
                 description: Approve or Reject; one rejection ends the change request. Confirm approves your own request with a confirming key,
                   if the environment sets peopleConfirm.
               comment:
-                description: The reviewer's reason. After a rejection, the requester sees it in the status of the ChangeRequest.
+                description: The reviewer's reason. The signature does not cover it. If the Approval counts, the requester and other reviewers
+                  see it in the status of the ChangeRequest.
                 maxLength: 1000
                 type: string
               signature:
@@ -1001,6 +1002,10 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                       description: When the Approval was created.
+                    comment:
+                      description: The Approval's comment, if it has one. The signature does not cover it.
+                      maxLength: 1000
+                      type: string
                   required:
                   - reviewer
                   type: object

@@ -74,7 +74,8 @@ spec:
                 description: Approve or Reject; one rejection ends the change request. Confirm approves your own request with a confirming key,
                   if the environment sets peopleConfirm.
               comment:
-                description: The reviewer's reason. After a rejection, the requester sees it in the status of the ChangeRequest.
+                description: The reviewer's reason. The signature does not cover it. If the Approval counts, the requester and other reviewers
+                  see it in the status of the ChangeRequest.
                 maxLength: 1000
                 type: string
               signature:

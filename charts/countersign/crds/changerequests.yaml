@@ -479,6 +479,10 @@ spec:
                       - message: there is no such day or hour
                         rule: '!self.matches(''^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$'') || string(timestamp(self)) == self'
                       description: When the Approval was created.
+                    comment:
+                      description: The Approval's comment, if it has one. The signature does not cover it.
+                      maxLength: 1000
+                      type: string
                   required:
                   - reviewer
                   type: object

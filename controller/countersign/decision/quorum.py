@@ -450,7 +450,7 @@ def _verify_approval(
     assert reviewer is not None
     key, public = verify_approval_signature(approval, reviewer, statement, now, cluster_state.page)
     return Vote(
-        approval.meta.name, reviewer.meta.name, key.name, public.hardware, created
+        approval.meta.name, reviewer.meta.name, key.name, public.hardware, created, approval.comment
     ), public.blob
 
 

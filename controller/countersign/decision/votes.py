@@ -90,6 +90,8 @@ class Vote:
     key: str
     hardware: bool
     at: datetime
+    comment: str = ""
+    """The signature does not cover it."""
 
 
 def rebuild_request_text_to_verify(request: ChangeRequest, cluster_state: Snapshot) -> bytes:

@@ -31,6 +31,14 @@ def parse_time(text: str) -> datetime:
         raise ValueError(f"{text!r} is no date: {error}") from error
 
 
+def parse_optional_time(text: str) -> datetime | None:
+    """None if the text is empty, or not a time that `parse_time` accepts."""
+    try:
+        return parse_time(text)
+    except ValueError:
+        return None
+
+
 def render_time(time: datetime) -> str:
     """Write a time in RFC 3339, dropping fractions of a second. Raises ValueError for a time
     without a time zone.

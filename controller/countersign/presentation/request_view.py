@@ -33,7 +33,7 @@ from countersign.kube.document import (
     get_string_map,
     render_canonical_json,
 )
-from countersign.kube.times import parse_time
+from countersign.kube.times import parse_optional_time
 
 WITHDRAWN: Final = "Withdrawn"
 """The displayed state of a withdrawn request. Its `status.outcome` is Expired."""
@@ -85,6 +85,7 @@ class ApprovalView(NamedTuple):
 
     reviewer: str
     at: datetime | None
+    comment: str
 
 
 class LabelChangeView(NamedTuple):
@@ -225,7 +226,9 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
     conditions = read_conditions(status)
     outcome = get_string(status, "outcome") or Outcome.PENDING.value
     approvals = tuple(
-        ApprovalView(get_string(each, "reviewer"), _read_time(each, "at"))
+        ApprovalView(
+            get_string(each, "reviewer"), _read_time(each, "at"), get_string(each, "comment")
+        )
         for each in get_list(status, "approvals")
     )
     settled = None if outcome == Outcome.PENDING else conditions.get("Settled")
@@ -254,7 +257,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         outcome=outcome,
         message=get_string(status, "message"),
         cause=read_change_request_status_cause(status),
-        settled_at=_parse_optional_time(settled.last_transition_time) if settled else None,
+        settled_at=parse_optional_time(settled.last_transition_time) if settled else None,
         condition_reasons=frozenset(each.reason for each in conditions.values()),
         approved=get_mapping(status, "quorum").get("approved", len(approvals)),
         required=get_mapping(status, "quorum").get("required", spec.get("required", 1)),
@@ -336,11 +339,4 @@ def _parse_review_status(review_status: JsonObject) -> ReviewView:
 
 
 def _read_time(tree: JsonObject, *path: str) -> datetime | None:
-    return _parse_optional_time(get_string(tree, *path))
-
-
-def _parse_optional_time(time: str) -> datetime | None:
-    try:
-        return parse_time(time)
-    except ValueError:
-        return None
+    return parse_optional_time(get_string(tree, *path))

@@ -43,7 +43,7 @@ class ApprovalSpec(Closed):
         str,
         Field(
             max_length=1000,
-            description="The reviewer's reason. After a rejection, the requester sees it in the status of the ChangeRequest.",
+            description="The reviewer's reason. The signature does not cover it. If the Approval counts, the requester and other reviewers see it in the status of the ChangeRequest.",
         ),
     ] = ""
     signature: Annotated[

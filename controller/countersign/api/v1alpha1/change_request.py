@@ -212,6 +212,13 @@ class SignatureModel(Closed):
     reviewer: Annotated[_Name, Field(description="The Reviewer.")]
     key: Annotated[str, Field(max_length=63, description="The name of the key.")] = ""
     at: Annotated[Time | None, Field(description="When the Approval was created.")] = None
+    comment: Annotated[
+        str,
+        Field(
+            max_length=1000,
+            description="The Approval's comment, if it has one. The signature does not cover it.",
+        ),
+    ] = ""
 
 
 class LabelChangeModel(Closed):

@@ -15,6 +15,7 @@ from countersign.decision.quorum import ApprovalTally, RequestPhase, RequestStat
 from countersign.decision.registration import was_approved
 from countersign.decision.scale_to_zero import get_replica_count, is_request_outdated
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.votes import Vote
 from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
 from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
 from countersign.signatures.statement import format_timestamp
@@ -216,9 +217,13 @@ def join_names_with_and(people: tuple[str, ...]) -> str:
     return " and ".join([", ".join(people[:-1]), people[-1]] if len(people) > 1 else people)
 
 
+def _clean_comment(comment: str) -> str:
+    """A reviewer's comment on one line, with printable characters only."""
+    return " ".join("".join(char if char.isprintable() else " " for char in comment).split())
+
+
 def _quote_comment(comment: str) -> str:
-    """Quote a reviewer's comment on one line, with printable characters only."""
-    words = " ".join("".join(char if char.isprintable() else " " for char in comment).split())
+    words = _clean_comment(comment)
     return f'"{words}"' if words else ""
 
 
@@ -236,10 +241,7 @@ def build_change_request_status_update(
         **impact,
         "signed": _format_approval_count(tally),
         "quorum": {"approved": tally.displayed_approval_count, "required": tally.required},
-        "approvals": [
-            {"reviewer": vote.reviewer, "key": vote.key, "at": format_timestamp(vote.at)}
-            for vote in tally.votes
-        ],
+        "approvals": [_render_vote(vote) for vote in tally.votes],
         "eligibleReviewers": list(tally.eligible),
         "confirmer": tally.confirmer,
     }
@@ -260,6 +262,13 @@ def build_change_request_status_update(
         ),
     )
     return StatusReport("changerequests", request.meta, conditions, fields)
+
+
+def _render_vote(vote: Vote) -> JsonObject:
+    entry = {"reviewer": vote.reviewer, "key": vote.key, "at": format_timestamp(vote.at)}
+    if comment := _clean_comment(vote.comment):
+        entry["comment"] = comment
+    return entry
 
 
 def _format_approval_count(counted_approvals: ApprovalTally) -> str:
