@@ -49,7 +49,8 @@ def test_undo_makes_retained_volumes_bindable_by_new_pvcs_with_the_old_names(sto
         in (get_retention_record(story.world, request) or {})["metadata"]["annotations"]
     )
     assert reconcile_with_retention(operator)["kept"].startswith("Brought back at")
-    reconcile_with_retention(operator, after=8 * DAY)
+    status = reconcile_with_retention(operator, after=8 * DAY)
+    assert status["kept"].startswith("Brought back at"), "the restore stays on record"
     assert get_retention_state(story.world, volume) == ("Delete", False)
     assert get_retention_record(story.world, request) is None
 

@@ -382,6 +382,8 @@ class VolumeReleaseReconciler:
             if deletion_record.undo:
                 await self._block_binding_of_unclaimed_volumes(deletion_record)
             await self._objects.delete_deletion_record(deletion_record)
+            if deletion_record.undone:
+                retention = Retention(restored_at=render_time(deletion_record.undone))
         await self._write_retention_status(change_request, retention)
 
     async def _write_retention_status(
