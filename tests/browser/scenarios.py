@@ -51,9 +51,9 @@ class Stage:
             path = build_api_path("changerequests", name)
             self.world.put(path, apply_merge_patch(self.world.objects[path], annotations))
         self._reconcile()
-        for reviewer in scenario.get("approvedBy", ()):
+        for reviewer, comment in scenario.get("approvedBy", {}).items():
             self.world.now += timedelta(minutes=2)
-            assert self.story.sign(name, reviewer).allowed
+            assert self.story.sign(name, reviewer, comment=comment).allowed
             self._reconcile()
         return name
 

@@ -23,7 +23,7 @@
   - {kind: Service, metadata: {name: api, namespace: checkout}, spec: {selector: {app: api}}}
   request: {kind: Namespace, name: checkout}
   reason: The rollout is stuck. I will delete the environment and recreate it.
-  approvedBy: [carol]
+  approvedBy: {carol: Checked with Alice. Last night's backup is good.}
 
 - name: unprotect
   objects:

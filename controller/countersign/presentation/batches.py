@@ -15,6 +15,7 @@ from countersign.presentation.change_requests import (
     adds_only_self_confirmation_keys,
     format_time_ago,
 )
+from countersign.presentation.comments import COMMENTS, list_comments
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
@@ -122,6 +123,12 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
     is_one_requester = len({format_requester(each) for each in requests}) == 1
     is_one_reason = len({each.reason for each in requests}) == 1
     titles = Counter(map(format_title, requests))
+    comments = {each.name: list_comments(each.approvals) for each in requests}
+    shared_comments = [
+        line
+        for line in comments[requests[0].name]
+        if all(line in lines for lines in comments.values())
+    ]
     rows = []
     for request in requests:
         title = format_title(request)
@@ -134,6 +141,7 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
             if is_one_reason
             else (Muted(f"Reason: {quote_requester_reason(request) or 'none given'}"),),
             (f"Requested more than once, here as {request.name}.",) * (titles[title] > 1),
+            *(line for line in comments[request.name] if line not in shared_comments),
         ]
         rows.append(BatchRow(request, title, [line for line in lines if line]))
     checked = [at for each in requests if get_usage_state(each) and (at := each.review.at)]
@@ -147,6 +155,7 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         Fact(DELETES, [line for line in deletions if line]),
         make_titled_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
         describe_requester_reason(requests[0]) if is_one_reason else Fact("", []),
+        Fact(COMMENTS, shared_comments),
         describe_denied_workaround_attempts(list(requests)),
         make_titled_fact(
             USAGE, f"Checked {format_time_ago(min(checked), now)}." if checked else ""

@@ -4,29 +4,37 @@ from datetime import datetime
 from typing import NamedTuple
 
 from countersign.api.outcomes import Outcome
+from countersign.kube.times import parse_optional_time
+from countersign.presentation.comments import quote_comment
 from countersign.presentation.details import format_status_message, format_time_left
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.text import format_count
+from countersign.presentation.text import Line, format_count
 
 
 class TimelineEvent(NamedTuple):
     state: str
-    """Requested, or one of the request's states."""
+    """Requested, Restored, or one of the request's states."""
     text: str
     at: datetime | None = None
-    note: str = ""
+    note: Line = ()
 
 
 def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineEvent]:
     requested = f"{change_request.requester.short_name} requested the change"
-    return [
+    events = [
         TimelineEvent("Requested", requested, change_request.created_at),
         *(
-            TimelineEvent(Outcome.APPROVED, f"{each.reviewer} approved", each.at)
+            TimelineEvent(
+                Outcome.APPROVED, f"{each.reviewer} approved", each.at, quote_comment(each)
+            )
             for each in sorted(change_request.approvals, key=lambda each: each.at or now)
         ),
         _describe_current_state(change_request, now),
     ]
+    if change_request.retention.is_restored:
+        restored_at = parse_optional_time(change_request.retention.restored_at)
+        events.append(TimelineEvent("Restored", "The deletion was undone", restored_at))
+    return events
 
 
 def _describe_current_state(change_request: RequestView, now: datetime) -> TimelineEvent:
@@ -40,11 +48,11 @@ def _describe_current_state(change_request: RequestView, now: datetime) -> Timel
             else "Countersign to retain the data"
         )
         left = format_time_left(change_request, now)
-        return TimelineEvent(state, f"Waiting for {awaited}", note=f"Expires in {left}")
+        return TimelineEvent(state, f"Waiting for {awaited}", note=(f"Expires in {left}",))
     if state == Outcome.APPROVED:
         return TimelineEvent(Outcome.PENDING, "Waiting for the requester to retry")
     if state == Outcome.EXECUTED:
         return TimelineEvent(state, "The change was made")
     # The status has only the time at which the request stopped being pending.
     at = change_request.settled_at if missing > 0 and not change_request.approvals else None
-    return TimelineEvent(state, state, at, format_status_message(change_request))
+    return TimelineEvent(state, state, at, (format_status_message(change_request),))

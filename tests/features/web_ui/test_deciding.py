@@ -72,6 +72,60 @@ def test_key_facts_stay_on_first_screen_despite_long_name_reason_and_many_pvcs(s
     assert find_accessibility_violations(page) == []
 
 
+def test_reason_for_a_deletion_of_production_is_on_the_first_screen(site, page):
+    status = {**PRODUCTION, "quorum": {"approved": 0, "required": 2}}
+    status["review"] = {**status["review"], "labels": {"env": "production"}}
+    reason = "The rollout is stuck. I will delete the environment and recreate it."
+    name = site.add_deletion_request(
+        "checkout", status=status, reason=reason, environments=("default", "production")
+    )
+    page.goto(f"{URL}/requests/{name}")
+    for words in ("Also protected from people", "Looks like production", reason):
+        assert is_visible_without_scrolling(page, words), words
+    assert page.get_by_text("prod-eu-1").locator("visible=true").count() == 1
+    assert page.locator(".edge").bounding_box()["height"] < 844 / 7
+
+
+def test_own_approval_is_confirmed_until_the_request_is_rejected(site, page):
+    name = site.add_deletion_request("orders", status={"approvals": [{"reviewer": "erin"}]})
+    page.goto(f"{URL}/requests/{name}")
+    expect(page.get_by_text("You approved.")).to_be_hidden()
+    site.set_status(name, approvals=[{"reviewer": "dora"}])
+    page.get_by_text("You approved.").wait_for()
+    assert find_accessibility_violations(page) == []
+    site.set_status(name, outcome="Rejected")
+    page.get_by_text("You approved.").wait_for(state="hidden")
+
+
+@pytest.mark.parametrize("screen", [PHONE, DESK], ids=["phone", "desktop"])
+def test_comment_of_an_approval_is_shown_as_text(site, page, screen):
+    comment = '<b id=injected>Checked</b>" with\N{RIGHT-TO-LEFT OVERRIDE} ' + "W" * 900
+    shown = "\"<b id=injected>Checked</b>' with\N{REPLACEMENT CHARACTER} WWW"
+    approvals = [{"reviewer": "erin", "comment": comment}]
+    name = site.add_deletion_request("orders", status={"approvals": approvals})
+    site.add_deletion_request("shop", status={"approvals": approvals, "outcome": "Executed"})
+    page.set_viewport_size(screen["viewport"])
+    for address, part in (
+        (f"requests/{name}", ".facts"),
+        (f"requests/{name}", ".timeline"),
+        ("happened", ".history"),
+    ):
+        page.goto(f"{URL}/{address}")
+        assert shown in page.locator(part).text_content()
+        assert page.evaluate("document.documentElement.scrollWidth") == screen["viewport"]["width"]
+        assert find_accessibility_violations(page) == []
+
+
+def test_restore_is_in_the_timeline_and_in_the_history(site, page):
+    status = {"outcome": "Executed", "kept": "Brought back at 2026-11-22T12:30:00Z."}
+    page.goto(f"{URL}/requests/{site.add_deletion_request('orders', status=status)}")
+    last = page.locator(".timeline li").last
+    assert "The deletion was undone" in last.text_content()
+    assert last.locator("time").get_attribute("datetime") == "2026-11-22T12:30:00Z"
+    page.goto(f"{URL}/happened")
+    assert "Restored at 2026-11-22" in page.locator(".history").text_content()
+
+
 def test_change_request_other_than_a_deletion_shows_its_diff_first(site, page):
     line = "With it, the agent can read every Secret of the namespace shop for an hour."
     change, target = (
@@ -182,6 +236,7 @@ def test_batch_approval_preselects_nothing_and_lists_objects_that_are_in_use_fir
     find_button(page, "Approve 58").click()
     finish_undo_window(page)
     wait_for_status_text(page, "Approved by dora.")
+    expect(page.locator(".targets").get_by_text("You approved.")).to_have_count(58)
     page.get_by_role("checkbox", name="payments").check()
     find_button(page, "Reject 1").click()
     wait_for_status_text(page, "Rejected by dora.")

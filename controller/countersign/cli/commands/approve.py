@@ -71,7 +71,7 @@ def _run_approve_or_reject_command(
         type=parse_text_argument,
         default="",
         metavar="TEXT",
-        help="your reason, which the agent can read",
+        help="your reason, which the agent and other reviewers can read",
     )
     parser.add_argument("--key", type=Path, metavar="FILE", help="sign with this SSH key")
     options = parser.parse_args(arguments)

@@ -20,6 +20,7 @@ from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.presentation.batches import BatchRow, describe_batch
+from countersign.presentation.comments import describe_comments
 from countersign.presentation.contents import list_deleted_resources_for_table
 from countersign.presentation.details import describe_status, list_request_details
 from countersign.presentation.facts import describe_environments, list_key_facts_for_reviewer
@@ -96,6 +97,7 @@ def print_request(
             describe_status(request, now),
             describe_environments(request),
             *list_key_facts_for_reviewer(request, now),
+            describe_comments(request.approvals),
             _describe_affected_resources(request),
             *list_request_details(request, other_request_states, now),
         ],

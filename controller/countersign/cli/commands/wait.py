@@ -24,6 +24,7 @@ from countersign.cli.arguments import (
     split_at_double_dash,
 )
 from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.layout import print_text
 from countersign.cli.process_lock import run_job_once_across_processes
 from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.cli.terminal import Terminal
@@ -32,6 +33,7 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import join_truncated
+from countersign.presentation.comments import list_comments
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 
 EXIT_EXPIRED: Final = 75
@@ -125,6 +127,10 @@ def _run_if_approved(
     """Reports the reviewers' decision, and runs the command if they have approved."""
     for request in requests:
         terminal.print_line(f"{request.name}: {request.message}")
+        # After a rejection, an agent could take an earlier "go ahead" for a permission.
+        if not _is_rejected_or_expired(request):
+            for comment in list_comments(request.approvals):
+                print_text(terminal, *comment, indent=2)
     status = max(
         (
             _EXIT_BY_OUTCOME[Outcome(request.outcome)]

@@ -14,6 +14,7 @@ from markupsafe import Markup
 
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.comments import list_comments
 from countersign.presentation.details import format_approval_progress
 from countersign.presentation.diff import split_diff_line
 from countersign.presentation.printable import sanitize_for_display
@@ -45,6 +46,7 @@ def create_jinja_environment(host: str) -> Environment:
         section="",
         format_progress=format_approval_progress,
         list_accepted_names=list_names_accepted_as_confirmation,
+        list_comments=list_comments,
         listed=format_truncated_list,
         split_title=split_title_around_target_name,
     )

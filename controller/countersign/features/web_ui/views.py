@@ -12,7 +12,7 @@ from fastapi.responses import HTMLResponse, Response
 from pydantic import BaseModel, Field
 
 from countersign.api.outcomes import Outcome, ReviewerVerdict
-from countersign.features.web_ui.cache import RequestFilter, WebUiCache
+from countersign.features.web_ui.cache import RequestFilter, RequestSummary, WebUiCache
 from countersign.features.web_ui.rendering import create_jinja_environment
 from countersign.features.web_ui.signing import (
     build_text_to_sign,
@@ -22,6 +22,7 @@ from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
 from countersign.presentation.change_requests import join_truncated
+from countersign.presentation.comments import describe_comments
 from countersign.presentation.contents import (
     list_deleted_resources_for_table,
     may_namespace_contain_only_secrets,
@@ -46,7 +47,7 @@ from countersign.presentation.severity import (
     sort_by_severity,
 )
 from countersign.presentation.summary import list_warning_headlines, summarize_effect_of_change
-from countersign.presentation.text import Line
+from countersign.presentation.text import Line, drop_empty_facts
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title
 
@@ -181,6 +182,7 @@ class PageRenderer:
                 if is_offered
             },
             message="" if is_pending and not has_approved else format_status_message(first),
+            has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
             eligible=join_truncated(first.eligible_reviewers or ()),
             is_pending=is_pending,
@@ -192,7 +194,9 @@ class PageRenderer:
             "title": format_title(request),
             "request": request,
             "usage": format_in_use_label(request),
-            "facts": list_key_facts_for_reviewer(request, now),
+            "facts": drop_empty_facts(
+                *list_key_facts_for_reviewer(request, now), describe_comments(request.approvals)
+            ),
             "resources": list_deleted_resources_for_table(request),
             "details": list_request_details(request, (entry.state for entry in others), now),
             "timeline": build_timeline(request, now),
@@ -205,7 +209,7 @@ class PageRenderer:
         return {
             entry.name: {
                 "version": entry.version,
-                "message": sanitize_for_display(entry.message),
+                "message": _describe_state_for_viewer(entry, viewer),
                 "waits": entry.outcome == Outcome.PENDING and viewer not in entry.approvers,
                 "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
             }
@@ -226,6 +230,13 @@ class PageRenderer:
             step=_MAX_ROWS,
             deadline=partial(format_undo_deadline, now=self._clock.now()),
         )
+
+
+def _describe_state_for_viewer(request: RequestSummary, viewer: str) -> str:
+    message = sanitize_for_display(request.message)
+    if viewer in request.approvers and request.outcome != Outcome.REJECTED:
+        return f"You approved. {message}"
+    return message
 
 
 def _must_reviewer_type_target_name(request: RequestView, now: datetime) -> bool:

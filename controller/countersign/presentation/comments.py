@@ -1,0 +1,30 @@
+"""The comments of the approvals that count.
+
+A signature does not cover its comment, so each one says that it is not signed.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from countersign.presentation.request_view import ApprovalView
+from countersign.presentation.text import Fact, Line, Muted
+
+COMMENTS: Final = "Comments"
+
+
+def quote_comment(approval: ApprovalView) -> Line:
+    """The comment cannot close its own quotation marks. Empty if there is none."""
+    if not approval.comment:
+        return ()
+    text = approval.comment.replace('"', "'")
+    return (f'"{text}"', Muted(" (comment not signed)"))
+
+
+def list_comments(approvals: Iterable[ApprovalView]) -> list[Line]:
+    return [
+        (f"{each.reviewer} approved: ", *quote_comment(each)) for each in approvals if each.comment
+    ]
+
+
+def describe_comments(approvals: Iterable[ApprovalView]) -> Fact:
+    return Fact(COMMENTS, list_comments(approvals))
