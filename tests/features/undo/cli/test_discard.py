@@ -33,7 +33,7 @@ def test_discard_command_asks_to_type_the_name_and_deletes_only_the_named_retain
 def test_discard_all_deletes_retained_data_but_not_volumes_in_use(cluster):
     cluster.add_retained_deletion()
     cluster.add_retained_deletion("alive", is_made=False)
-    assert discard_retained_data(cluster, cluster.build_interactive_terminal("2")) == 0
+    assert discard_retained_data(cluster, cluster.build_interactive_terminal("all")) == 0
     assert list(cluster.get_objects_by_name("persistentvolumes")) == [
         "pv-alive-1-0",
         "pv-alive-1-1",
@@ -43,7 +43,7 @@ def test_discard_all_deletes_retained_data_but_not_volumes_in_use(cluster):
         "Volumes deleted: 2. Volumes still in use, with their original reclaim policy restored: 2."
         in cluster.shown
     )
-    assert discard_retained_data(cluster, cluster.build_interactive_terminal("0")) == 0
+    assert discard_retained_data(cluster, cluster.build_interactive_terminal("all")) == 0
 
 
 def test_discard_names_the_volumes_that_the_operator_has_not_released(cluster):

@@ -86,6 +86,17 @@ def test_discard_of_a_deleted_namespace_includes_its_earlier_entries(shop):
     assert record not in shop.get_objects_by_name("configmaps")
 
 
+def test_discard_all_names_the_recorded_objects_of_a_deletion_without_volumes(shop):
+    namespace = shop.read(build("Namespace", "shop", ""))
+    shop.approve_deletion(namespace)
+    shop.delete(namespace)
+    with pytest.raises(CountersignError, match="Nothing was changed"):
+        shop.discard("", answers=["0"])
+    shown = " ".join(shop.shown.split())
+    assert "the recorded objects of namespace shop, including any Secrets" in shown
+    assert "volumes" not in shown
+
+
 def test_discard_keeps_other_deletions_restorable_and_names_their_command(shop):
     _, record = uninstall(shop)
     for status in (0, 1):

@@ -152,20 +152,24 @@ def _discard_deletions(
         if get_string(each, "policy") == "Retain"
     ]
     title = "all deletions"
-    what = "the number of volumes to be deleted"
-    answer = str(len(released))
+    what = "the word all"
+    answer = "all"
     if name and len(chosen) == 1:
         title = chosen[0].target_description
         what = f"the name {chosen[0].display_name}"
         answer = chosen[0].display_name
     elif name:
         title = f"namespace {name}"
+        what = f"the name {name}"
+        answer = name
+    deleted = [_describe_volume(volumes[each]) for each in released]
+    deleted += filter(None, map(_describe_recorded_objects, chosen))
     terminal.print_line(style_bold(f"Permanently delete the retained data of {title}"))
     terminal.print_titled_rows(
         [
             (
                 "Permanently deleted",
-                [style_red(_describe_volume(volumes[each])) for each in released] or ["no volumes"],
+                [style_red(each) for each in deleted] or ["no volumes"],
             ),
             (
                 "History entries",
@@ -306,6 +310,15 @@ def _is_volume_cleanup_pending(volume: JsonObject) -> bool:
     return get_string(volume, "metadata", "labels", LABEL_KEPT) == "true" or get_string(
         volume, "status", "phase"
     ) in ("Released", "Failed")
+
+
+def _describe_recorded_objects(record: DeletionRecord) -> str:
+    """What is deleted with the record besides its volumes; "" if nothing."""
+    if record.approved_deletion:
+        return f"the recorded objects of {record.target_description}, including any Secrets"
+    if record.packed_manifests:
+        return f"the saved manifests of {record.target_description}"
+    return ""
 
 
 def _describe_volume(volume: JsonObject) -> str:
