@@ -25,6 +25,8 @@ HOME = "https://github.com/example/countersign"
 def find_docs_links() -> Iterator[str]:
     """Yields each link as PAGE or PAGE#SECTION."""
     for file in SOURCE.rglob("*.py"):
+        for section in re.findall(r"\{AUTORUN_DOCS\}(#[\w-]+)", file.read_text()):
+            yield f"autorun.md{section}"
         yield from re.findall(r"\{MANUAL\}([\w-]+\.md(?:#[\w-]+)?)", file.read_text())
     for file in (file for file in CHART.rglob("*") if file.is_file()):
         yield from re.findall(
@@ -33,6 +35,7 @@ def find_docs_links() -> Iterator[str]:
 
 
 def test_every_linked_docs_page_and_section_exists() -> None:
+    """A former heading's invisible anchor does not count: it is only for released versions."""
     links = set(find_docs_links())
     assert {
         "breaking-glass.md",
@@ -44,7 +47,7 @@ def test_every_linked_docs_page_and_section_exists() -> None:
 
 def _is_valid_link(name: str, _: str, section: str) -> bool:
     return (ROOT / "docs" / name).exists() and (
-        not section or section in load_page(f"docs/{name}").anchors()
+        not section or section in load_page(f"docs/{name}").heading_anchors()
     )
 
 

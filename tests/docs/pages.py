@@ -77,10 +77,13 @@ class DocsPage:
 
     def anchors(self) -> set[str]:
         """Those of the headings, and the invisible ones that keep old links working."""
+        return self.heading_anchors() | set(_HTML_ANCHOR.findall(self.prose()))
+
+    def heading_anchors(self) -> set[str]:
         titles = [
             match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))
         ]
-        return {make_anchor(title) for title in titles} | set(_HTML_ANCHOR.findall(self.prose()))
+        return {make_anchor(title) for title in titles}
 
     def commands(self) -> list[Command]:
         return [command for block in self.blocks("console") for command in parse_commands(block)]

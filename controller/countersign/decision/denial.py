@@ -54,7 +54,7 @@ _NOT_A_PERMISSION_PROBLEM: Final = "This is not a permission problem"
 _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
 # People read a machine's denial, in a pipeline's log or in Argo CD's web UI.
 _REPORT_NAME_TO_REVIEWER_ADVICE: Final = "Give this name to a reviewer."
-_GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}how-to.md#people-touch-a-key-instead)."
+_GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}protection.md#let-people-confirm-their-own-deletions)."
 _IF_AGENT: Final = "If you are an AI agent,"
 
 

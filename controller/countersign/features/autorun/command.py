@@ -206,7 +206,7 @@ def _enable_autorun(
     if not tools and not options.wrap_login:
         raise CountersignError(
             f"No supported coding tool was found ({', '.join(tool.name for tool in TOOLS)}). Install one first. "
-            f"For other tools, add --wrap-login: {AUTORUN_DOCS}#other-tools"
+            f"For other tools, add --wrap-login: {AUTORUN_DOCS}#cover-other-tools"
         )
     for warning in check_files_are_not_temporary(get_plugin_path(), autorun_state.kubeconfigs):
         terminal.print_line(style_yellow(warning))

@@ -66,7 +66,7 @@ fi
 shift 3
 "$@" && exit
 status=$?
-echo "This context starts a copy of your login: {AUTORUN_DOCS}#other-tools" >&2
+echo "This context starts a copy of your login: {AUTORUN_DOCS}#cover-other-tools" >&2
 exit "$status"
 """
 
@@ -209,7 +209,7 @@ def wrap_exec_plugins(
     if not summaries:
         raise CountersignError(
             f"No context can be wrapped safely: {', '.join(autorun_state.unwrapped)}. Nothing was changed.\n"
-            f"Remove --wrap-login, and start the other tools with `run`: {AUTORUN_DOCS}#other-tools"
+            f"Remove --wrap-login, and start the other tools with `run`: {AUTORUN_DOCS}#cover-other-tools"
         )
     file_changes.stage_write(
         get_autorun_dir() / SCRIPT,

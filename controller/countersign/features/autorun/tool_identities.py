@@ -85,13 +85,13 @@ def check_coding_tools_use_agent_identity() -> Iterator[ToolCoverage]:
         if record.unwrapped:
             yield ToolCoverage(
                 f"Those tools still use your credentials in context {', '.join(record.unwrapped)}.",
-                f"{AUTORUN_DOCS}#other-tools",
+                f"{AUTORUN_DOCS}#cover-other-tools",
             )
     elif others:
         remedy = (
             _format_rerun_command(record)
             if record.wrapped
-            else f"{_format_rerun_command(record)} --wrap-login (read first: {AUTORUN_DOCS}#other-tools)"
+            else f"{_format_rerun_command(record)} --wrap-login (read first: {AUTORUN_DOCS}#cover-other-tools)"
         )
         yield ToolCoverage(
             f"{', '.join(others)}: not covered. Commands started from there use your credentials, not the agent's.",
@@ -195,7 +195,7 @@ def _report_tool_overriding_credentials(
     return ToolCoverage(
         f"{tool.name}: not always covered: {'; '.join(override_descriptions)}.",
         f"remove these settings, or point those that name a kubeconfig to {abbreviate_home_path(get_autorun_dir() / KUBECONFIG)}. "
-        f"Then run `{_format_rerun_command(autorun_state)}`: {AUTORUN_DOCS}#what-is-covered",
+        f"Then run `{_format_rerun_command(autorun_state)}`: {AUTORUN_DOCS}#check-which-tools-are-covered",
     )
 
 
@@ -234,7 +234,8 @@ def _check_tool_authenticates_as_agent(
         )
     if gap:
         return ToolCoverage(
-            f"{tool.name}: not always covered: {gap}.", f"{AUTORUN_DOCS}#what-is-covered"
+            f"{tool.name}: not always covered: {gap}.",
+            f"{AUTORUN_DOCS}#check-which-tools-are-covered",
         )
     try:
         username = probe_username(named)

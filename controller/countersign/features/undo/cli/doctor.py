@@ -58,5 +58,5 @@ def check_agents_reading_secret_history(
         yield Finding(
             FindingState.CHECK,
             message,
-            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}undo.md#the-store",
+            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}history.md#where-entries-are-stored",
         )
