@@ -244,12 +244,12 @@ def test_cloud_request_shows_reviewers_the_role_plan_and_access_duration(story):
     assert SECRET not in str(build_token_request())
     now = datetime(2026, 3, 1, 23, 0, 1, tzinfo=UTC)
     facts = list_key_facts_for_reviewer(parse_change_request_view(request), now)
-    assert "2 March, 01:16 UTC at the latest, if it is approved now" in facts[0].text
+    assert "2026-03-02 01:15:01 UTC at the latest, if it is approved now" in facts[0].text
     shown = {part for fact in facts for line in fact.lines for part in line}
     assert set(request["spec"]["change"]["lines"]) <= shown
     request["status"] = {"outcome": "Expired", "approvals": [{"at": "2026-03-01T21:00:00Z"}]}
     assert (
-        "1 March, 23:15 UTC at the latest."
+        "2026-03-01 23:15:00 UTC at the latest."
         in list_key_facts_for_reviewer(parse_change_request_view(request), now)[0].text
     )
 

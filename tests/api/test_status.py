@@ -17,7 +17,10 @@ from countersign.api.status import (
     read_retention_from_status,
 )
 from countersign.api.status_types import Cause, Loss, LossKind, LossList, ReportedBypass
-from countersign.api.suspension import describe_suspension, is_suspension_enforced
+from countersign.api.suspension import (
+    describe_suspension_for_earlier_plugins,
+    is_suspension_enforced,
+)
 from countersign.api.types import Suspension
 from countersign.api.v1alpha1.agent_identity import AgentIdentityStatus
 from countersign.api.v1alpha1.change_request import ChangeRequestStatus
@@ -181,7 +184,9 @@ def test_agent_suspension_counts_as_enforced_only_if_the_status_names_that_same_
     earlier, current = Suspension("1a", "bob", NOW), Suspension("2b", "carol", NOW)
 
     def status(state="True", about=earlier, **fields):
-        message = sentences.render_suspension_enforced_message(describe_suspension(about))
+        message = sentences.render_suspension_enforced_message(
+            describe_suspension_for_earlier_plugins(about)
+        )
         return {
             "conditions": [{"type": "Suspended", "status": state, "message": message}],
             **fields,

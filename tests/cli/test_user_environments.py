@@ -188,7 +188,7 @@ def test_time_zone_changes_neither_the_time_left_nor_times_in_utc(home, zone):
     assert "expires in 5h" in run_shell(home, f"{PLUGIN} show {PAYMENTS}", TZ=zone).stdout
     before = datetime.now(UTC).replace(second=0, microsecond=0)
     report = run_shell(home, f"{PLUGIN} report --since 1h", TZ=zone).stdout
-    since = datetime.fromisoformat(re.search(r"since (.{16}) UTC", report)[1] + "Z")
+    since = datetime.fromisoformat(re.search(r"since (.{19}) UTC", report)[1] + "Z")
     assert before <= since + timedelta(hours=1) <= datetime.now(UTC)
 
 

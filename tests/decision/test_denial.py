@@ -286,7 +286,7 @@ def test_denial_uses_the_singular_for_one_required_approval():
 def test_denial_after_a_rejection_says_when_the_request_can_be_retried():
     until = NOW + timedelta(hours=1)
     assert (
-        "request it again after 2026-11-22T13:00Z"
+        "request it again after 2026-11-22 13:00:00 UTC"
         in denial.deny_rejected_request(build_denial_context(), REQUEST, "x", until).message
     )
     assert (

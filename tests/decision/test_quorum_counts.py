@@ -254,7 +254,7 @@ def test_approval_lasts_for_the_shortest_period_of_any_environment_and_ends_with
 def test_request_ends_at_its_expiry_time():
     assert compute_request_state(ONE, now=ONE.expires_at - SECOND).phase is RequestPhase.PENDING
     ended = compute_request_state(ONE, now=ONE.expires_at)
-    assert (ended.phase, ended.why) == (RequestPhase.ENDED, "it expired at 2026-11-23T12:00:00Z")
+    assert (ended.phase, ended.why) == (RequestPhase.ENDED, "it expired at 2026-11-23 12:00:00 UTC")
 
 
 # ── rejection and losses ──────────────────────────────────────────────────────────────────────────

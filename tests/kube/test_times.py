@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import format_stored_time, parse_time, render_time
 
 
 def test_parse_time_accepts_utc_timestamps():
@@ -59,3 +59,11 @@ def test_time_in_another_zone_is_formatted_as_utc():
 def test_formatting_a_naive_datetime_raises_value_error():
     with pytest.raises(ValueError, match="UTC"):
         render_time(datetime(2026, 11, 22))  # noqa: DTZ001  # that is the point
+
+
+@pytest.mark.parametrize(
+    ("stored", "shown"),
+    [("2026-11-22T21:00:05Z", "2026-11-22 21:00:05 UTC"), ("", ""), ("Zero hour", "Zero hour")],
+)
+def test_stored_time_is_formatted_for_people_and_other_text_stays(stored, shown):
+    assert format_stored_time(stored) == shown

@@ -27,7 +27,7 @@ from tests.support.objects import KIRO, NOW, build_change_request
 from tests.support.signing_desk import build_reviewed_status
 
 WEEK = "Kept for 7d after the deletion: "
-RESTORABLE = "Restorable until 29 November, then lost."
+RESTORABLE = "Restorable until 2026-11-29, then lost."
 NAMESPACE = ("", "namespaces")
 CLAIM = ("", "persistentvolumeclaims")
 SECRETS = "Secrets: cannot be listed."
@@ -89,7 +89,7 @@ def read_facts(request):
         (
             NAMESPACE,
             "Brought back at 2026-11-22T12:00:00Z.",
-            "Restored at 2026-11-22T12:00:00Z.",
+            "Restored at 2026-11-22 12:00:00 UTC.",
             False,
         ),
         (
@@ -134,7 +134,7 @@ def test_disk_with_reclaim_policy_retain_is_not_shown_as_deleted():
         "kept": f"{WEEK}1 volume, 500 GiB.",
     }
     assert read_facts(make_deletion(status, *CLAIM))["Deletes"] == (
-        "Access to 500 GiB on 1 volume. The data stays on its disk (reclaim policy Retain). Restorable until 29 November."
+        "Access to 500 GiB on 1 volume. The data stays on its disk (reclaim policy Retain). Restorable until 2026-11-29."
     )
 
 
@@ -185,7 +185,7 @@ def test_reviewers_see_the_names_of_secrets_that_workloads_use():
 
 
 @pytest.mark.parametrize(
-    ("span", "when"), [("2h", "for 2h after the deletion"), ("365d", "until 22 November 2027")]
+    ("span", "when"), [("2h", "for 2h after the deletion"), ("365d", "until 2027-11-22")]
 )
 def test_restore_deadline_is_shown_as_a_date_only_if_the_date_is_unambiguous(span, when):
     request = make_deletion({"losses": [], "kept": f"Kept for {span} after the deletion: a copy."})

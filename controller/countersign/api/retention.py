@@ -6,6 +6,8 @@ A ChangeRequest stores it in `status.retention` (api/status.py).
 from datetime import date
 from typing import Final, NamedTuple
 
+from countersign.kube.times import format_stored_time
+
 HISTORY_WRITABLE: Final = "HistoryWritable"
 """A condition type on the `default` environment, and on a deletion's change request if a test write
 to the history failed.
@@ -58,5 +60,7 @@ class Retention(NamedTuple):
     def restored_or_released_text(self) -> str:
         """What became of the retained data, for display; "" until it is restored or released."""
         if self.restored_at:
-            return f"Restored at {self.restored_at}."
-        return f"No longer restorable since {self.released_at}." if self.released_at else ""
+            return f"Restored at {format_stored_time(self.restored_at)}."
+        if self.released_at:
+            return f"No longer restorable since {format_stored_time(self.released_at)}."
+        return ""

@@ -12,7 +12,7 @@ from countersign.api import sentences
 from countersign.api.names import GROUP
 from countersign.api.status import read_condition
 from countersign.kube.document import JsonObject, get_string
-from countersign.kube.times import render_time
+from countersign.kube.times import format_time, render_time
 
 if TYPE_CHECKING:  # not importing dataclasses makes the reviewers' CLI commands start faster
     from countersign.api.types import Suspension
@@ -41,8 +41,17 @@ def is_suspended(identity: JsonObject) -> bool:
 
 def describe_suspension(suspension: "Suspension") -> str:
     """Return one line to follow the word "suspended", such as `by bob at TIME: "reason"`."""
+    return _describe(suspension, format_time(suspension.since))
+
+
+def describe_suspension_for_earlier_plugins(suspension: "Suspension") -> str:
+    """The same with an RFC 3339 time. Earlier plugins look for this text in the condition."""
+    return _describe(suspension, render_time(suspension.since))
+
+
+def _describe(suspension: "Suspension", since: str) -> str:
     reason = f': "{suspension.reason}"' if suspension.reason else ""
-    words = f"by {suspension.by} at {render_time(suspension.since)}{reason}"
+    words = f"by {suspension.by} at {since}{reason}"
     return " ".join("".join(char if char.isprintable() else " " for char in words).split())
 
 
@@ -51,5 +60,7 @@ def is_suspension_enforced(status: JsonObject, suspension: "Suspension") -> bool
     condition = read_condition(status, CONDITION)
     return condition.status == "True" and (
         get_string(status, "enforcedSuspension") == suspension.id
-        or sentences.mentions_suspension(condition.message, describe_suspension(suspension))
+        or sentences.mentions_suspension(
+            condition.message, describe_suspension_for_earlier_plugins(suspension)
+        )
     )

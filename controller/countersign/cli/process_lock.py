@@ -8,8 +8,11 @@ import json
 import sys
 import time
 from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Final
+
+from countersign.kube.times import format_time
 
 _LOCK_POLL_INTERVAL: Final = 0.5
 
@@ -53,7 +56,7 @@ def run_job_once_across_processes(
                 )
                 return status
             case [0, float(ended), str(place)]:
-                when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(ended))
+                when = format_time(datetime.fromtimestamp(ended, UTC))
                 print_message(
                     f"The command was not run: it already succeeded for this change request at {when}, in {place}. "
                     "If you need to repeat it, run it directly."

@@ -28,7 +28,7 @@ from countersign.decision.votes import (
     try_parse_public_key,
     verify_approval_signature,
 )
-from countersign.signatures.statement import format_timestamp
+from countersign.kube.times import format_time
 
 
 def find_reviewer_who_may_self_confirm(
@@ -165,6 +165,6 @@ def check_reviewer_may_self_confirm(
     if now >= request.expires_at:
         raise ApprovalRefused(
             ApprovalFault.ENDED,
-            f"The change request {request.meta.name} expired at {format_timestamp(request.expires_at)}. Run the denied command again to create a new one.",
+            f"The change request {request.meta.name} expired at {format_time(request.expires_at)}. Run the denied command again to create a new one.",
         )
     return eligible_reviewer

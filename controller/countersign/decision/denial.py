@@ -26,6 +26,7 @@ from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import RequestState
 from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
 POLL_SECONDS: Final = 60
@@ -93,7 +94,7 @@ def deny_pending_approval(
     votes = request_state.tally.displayed_approval_count if request_state else 0
     required = request_state.tally.required if request_state else request.required
     until = (
-        f", until {_format_time_to_minute(request.expires_at)}"
+        f", until {format_time(request.expires_at)}"
         if isinstance(denial_details.who, Human)
         else ""
     )
@@ -151,7 +152,7 @@ def deny_pending_approval(
                 causes,
                 f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {denial_details.not_done_message}.{in_place}",
                 f"If you are {request_state.tally.confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
-                f"Once you have confirmed it (until {_format_time_to_minute(request.expires_at)}), run your command again.{next_time}",
+                f"Once you have confirmed it (until {format_time(request.expires_at)}), run your command again.{next_time}",
             )
         case Human(reviewer=reviewer):
             if not reviewer:
@@ -182,7 +183,7 @@ def deny_rejected_request(
     name = request.meta.name
     by_human = isinstance(denial_details.who, Human)
     again = (
-        f" You may request it again after {_format_time_to_minute(rejected_until)}{'' if by_human else ', if the person you work for wants that'}."
+        f" You may request it again after {format_time(rejected_until)}{'' if by_human else ', if the person you work for wants that'}."
         if rejected_until
         else ""
     )
@@ -221,7 +222,7 @@ def deny_workaround_after_denial(
         lift = (
             "" if namespace_block.rejected else ", who can end this by withdrawing the request too"
         )
-        then = f"Until {_format_time_to_minute(namespace_block.until)}, {rule}. Stop, and tell the person you work for{lift}."
+        then = f"Until {format_time(namespace_block.until)}, {rule}. Stop, and tell the person you work for{lift}."
     # When a node drain is denied, explain that the node runs pods of the blocked namespace.
     why = (
         f", because the node runs pods of {namespace}"
@@ -332,7 +333,7 @@ def deny_too_many_open_change_requests(
         f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{denial_details.not_done_message}. No change request was created for it.",
         f"{len(reached_limit.waiting)} change requests of {reached_limit.scope} are pending, and the limit is {reached_limit.max_requests}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
         "Too many change requests are pending. Retry after reviewers have decided on some of them, or after the first has expired "
-        f"({_format_time_to_minute(reached_limit.waiting[0].expires_at)}). Pending: {waiting}",
+        f"({format_time(reached_limit.waiting[0].expires_at)}). Pending: {waiting}",
     )
 
 
@@ -341,9 +342,7 @@ def deny_during_lockdown(
 ) -> AdmissionAnswer:
     """For agents only: a lockdown does not block people."""
     incident, since = (
-        (lockdown.incident, _format_time_to_minute(lockdown.since))
-        if lockdown
-        else ("unknown", "now")
+        (lockdown.incident, format_time(lockdown.since)) if lockdown else ("unknown", "now")
     )
     return _build_denial(
         Reason.LOCKED,
@@ -460,7 +459,3 @@ def _build_denial_status_causes(
     if outcome == "Pending":
         causes.append(("pollSeconds", str(POLL_SECONDS)))
     return tuple(causes)
-
-
-def _format_time_to_minute(moment: datetime) -> str:
-    return moment.strftime("%Y-%m-%dT%H:%MZ")

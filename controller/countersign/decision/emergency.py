@@ -14,7 +14,7 @@ from countersign.api.types import BreakGlass, Lockdown, ProtectedEnvironment
 from countersign.decision.identify import Actor, Human
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.times import render_time
+from countersign.kube.times import format_time, render_time
 
 BREAK_GLASS_DURATION: Final = timedelta(hours=1)
 _MAX_ADVANCE_NOTICE: Final = timedelta(days=1)
@@ -88,7 +88,7 @@ def describe_break_glass(break_glass: BreakGlass) -> str:
     # Cap the break-glass start time to avoid a datetime overflow: users may write any time, and
     # this message also appears in the warning about such a time.
     until = min(break_glass.since, _LATEST_START) + BREAK_GLASS_DURATION
-    period = f"from {render_time(break_glass.since)} to {render_time(until)}"
+    period = f"from {format_time(break_glass.since)} to {format_time(until)}"
     return f"{break_glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {break_glass.why}"
 
 

@@ -47,9 +47,10 @@ from countersign.decision.votes import (
     uses_unregistered_human_username,
     verify_approval_signature,
 )
+from countersign.kube.times import format_time
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
-from countersign.signatures.statement import compute_requested_change_digest, format_timestamp
+from countersign.signatures.statement import compute_requested_change_digest
 
 MAX_APPROVALS: Final = 1000
 """The maximum number of approvals that count for one request, the earliest first.
@@ -166,7 +167,7 @@ def evaluate_change_request(
         )
     if now >= request.expires_at:
         return RequestState(
-            RequestPhase.ENDED, result, f"it expired at {format_timestamp(request.expires_at)}"
+            RequestPhase.ENDED, result, f"it expired at {format_time(request.expires_at)}"
         )
     if result.usable_until is None:
         return RequestState(RequestPhase.PENDING, result)
@@ -174,7 +175,7 @@ def evaluate_change_request(
         return RequestState(
             RequestPhase.ENDED,
             result,
-            f"it was approved, but not used before {format_timestamp(result.usable_until)}",
+            f"it was approved, but not used before {format_time(result.usable_until)}",
         )
     return RequestState(RequestPhase.USABLE, result)
 
@@ -440,7 +441,7 @@ def _verify_approval(
     if created is None or created > request.expires_at:
         raise ApprovalRefused(
             ApprovalFault.LATE,
-            f"The Approval was created after the change request expired ({format_timestamp(request.expires_at)}). The requester must run the command again to create a new one.",
+            f"The Approval was created after the change request expired ({format_time(request.expires_at)}). The requester must run the command again to create a new one.",
         )
     statement = rebuild_request_text_to_verify(request, cluster_state)
     reviewer = cluster_state.reviewers.get(approval.reviewer)

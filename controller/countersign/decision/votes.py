@@ -21,6 +21,7 @@ from countersign.decision.passkeys import WebUiConfig, check_passkey_host
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_time
 from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 from countersign.signatures.ssh_signature import (
     APPROVE,
@@ -34,7 +35,7 @@ from countersign.signatures.ssh_signature import (
     parse_signature,
     verify_signature,
 )
-from countersign.signatures.statement import format_timestamp, render_text_to_sign
+from countersign.signatures.statement import render_text_to_sign
 from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 
 
@@ -229,7 +230,7 @@ def verify_approval_signature(
     if key.not_after is not None and now >= key.not_after:
         raise ApprovalRefused(
             ApprovalFault.EXPIRED_KEY,
-            f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one. An administrator adds it with `kubectl countersign add reviewer NAME --keys FILE`.",
+            f"The key {key.name} of {reviewer.meta.name} expired at {format_time(key.not_after)}; register a new one. An administrator adds it with `kubectl countersign add reviewer NAME --keys FILE`.",
         )
     if fault := check_passkey_host(public, web_ui_config):
         raise ApprovalRefused(

@@ -1,9 +1,11 @@
-"""Times on the wire: RFC 3339, whole seconds, UTC (`2026-11-22T21:00:00Z`), as the API server
-writes creationTimestamp.
+"""Times, always in UTC.
+
+`render_…` writes for programs: RFC 3339 (`2026-11-22T21:00:00Z`), as the API server writes
+creationTimestamp. `format_…` writes for people: `2026-11-22 21:00:00 UTC`, or only the day.
 """
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import Final
 
 PATTERN: Final = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
@@ -51,3 +53,20 @@ def render_time(time: datetime) -> str:
 def render_time_microseconds(moment: datetime) -> str:
     """Write a time in RFC 3339, in UTC and to the microsecond."""
     return moment.astimezone(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
+
+
+def format_time(time: datetime) -> str:
+    """With seconds, so that no deadline needs rounding."""
+    return render_time(time).replace("T", " ").replace("Z", " UTC")
+
+
+def format_stored_time(text: str) -> str:
+    """Format the value of a time field. Text that is not such a time is returned as it is."""
+    time = parse_optional_time(text)
+    if time is None:
+        return text
+    return format_time(time)
+
+
+def format_day(day: date) -> str:
+    return f"{day.year:04}-{day.month:02}-{day.day:02}"

@@ -32,6 +32,7 @@ from countersign.certificates.validity import (
 )
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.owner import ChartRole
+from countersign.kube.times import format_day
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition
 
@@ -108,7 +109,7 @@ class CertificateRotator:
             return encode_pem_bundle(await read_ca_bundle(self._api))
         ends, authority = chain[0].not_valid_after_utc, chain[-1]
         self._set_certificate_condition(
-            ends.timestamp(), f"The webhook's certificate is valid until {ends:%Y-%m-%d}."
+            ends.timestamp(), f"The webhook's certificate is valid until {format_day(ends)}."
         )
         live = await read_ca_bundle(self._api)
         if authority != self._authority or authority not in live:

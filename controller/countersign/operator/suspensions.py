@@ -19,6 +19,7 @@ from countersign.api.suspension import (
     POLICY,
     REQUEST_CONDITION,
     describe_suspension,
+    describe_suspension_for_earlier_plugins,
 )
 from countersign.api.types import AgentIdentity, Meta, Suspension, Target
 from countersign.decision.snapshot import Snapshot
@@ -267,7 +268,8 @@ class SuspensionReconciler:
 
 
 def _build_suspended_condition(suspension: Suspension) -> Condition:
-    message = sentences.render_suspension_enforced_message(describe_suspension(suspension))
+    description = describe_suspension_for_earlier_plugins(suspension)
+    message = sentences.render_suspension_enforced_message(description)
     return Condition(CONDITION, holds=True, reason="Suspended", message=message)
 
 

@@ -18,6 +18,7 @@ from countersign.api.names import (
 )
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock, NotFoundError
+from countersign.kube.times import format_time
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, build_environment_event
@@ -110,7 +111,7 @@ class WebhookHealthReconciler:
                 return
         self._failures = self._failures + 1 if fault else 0
         if self._failures == 1:
-            self._since = f"{self._clock.now():%Y-%m-%dT%H:%M:%SZ}"
+            self._since = format_time(self._clock.now())
         if not fault or self._failures >= FAILURE_THRESHOLD:
             found = self._build_webhook_reachable_condition(fault)
             # Compare only the condition's reason, since the API server's error text contains a port

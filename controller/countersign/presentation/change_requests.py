@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import date, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.views import read_reviewer
@@ -18,7 +18,6 @@ _CONFIRMING_KEY: Final = re.compile(
     r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
 )
 """Matches the lines that register a person, or a key, only to confirm that person's own changes."""
-_HALF_YEAR_DAYS: Final = 182
 
 
 def drop_superseded_requests(requests: Iterable[RequestView]) -> list[RequestView]:
@@ -73,13 +72,4 @@ def format_time_ago(time: datetime, now: datetime) -> str:
     return next(
         (f"{minutes // length} {unit} ago" for unit, length in units if minutes >= 2 * length),
         "just now",
-    )
-
-
-def format_day(day: date, now: datetime) -> str:
-    """Format a UTC date, such as "29 December". The year is added if the date is more than half a
-    year away.
-    """
-    return f"{day.day} {day:%B}" + (
-        f" {day.year}" if abs(day.toordinal() - now.toordinal()) > _HALF_YEAR_DAYS else ""
     )

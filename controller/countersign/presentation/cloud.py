@@ -5,11 +5,12 @@ written.
 """
 
 import re
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from countersign.api.names import CLOUD_LOGIN_RESOURCE
 from countersign.kube.durations import parse_duration
+from countersign.kube.times import format_time
 from countersign.presentation.request_view import RequestView
 
 ACCESS_DURATION_TEMPLATE: Final = "It can change the cloud for {} after signing"
@@ -33,6 +34,6 @@ def describe_credential_expiry(change_request: RequestView, now: datetime) -> st
     )
     if not length or not approved:
         return ""
-    end = (max(approved) + parse_duration(length[1]) + timedelta(seconds=59)).astimezone(UTC)
+    end = max(approved) + parse_duration(length[1])
     condition = ", if it is approved now" if change_request.is_pending else ""
-    return f"{end.day} {end:%B, %H:%M} UTC at the latest{condition}."
+    return f"{format_time(end)} at the latest{condition}."

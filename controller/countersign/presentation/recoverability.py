@@ -11,7 +11,7 @@ from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossKind
 from countersign.kube.durations import parse_duration
-from countersign.presentation.change_requests import format_day
+from countersign.kube.times import format_day
 from countersign.presentation.request_view import RequestView, TargetView
 from countersign.presentation.text import format_count
 
@@ -127,13 +127,13 @@ def format_undo_deadline(retention: Retention, outcome: str, now: datetime) -> s
     A retention of less than a day has no date, which would promise too much.
     """
     if retention.until:
-        return f"until {format_day(retention.until, now)}"
+        return f"until {format_day(retention.until)}"
     if not retention.span:
         return ""
     span = parse_duration(retention.span)
     if outcome != Outcome.PENDING or not span.days:
         return f"for {retention.span} after the deletion"
-    return f"until {format_day(now + span, now)}"
+    return f"until {format_day(now + span)}"
 
 
 def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, ...]:

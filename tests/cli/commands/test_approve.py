@@ -253,7 +253,7 @@ def test_approve_switches_to_the_newer_request_when_the_deletion_would_destroy_m
 def test_expired_request_cannot_be_approved():
     desk = FakeReviewKubectl(build_change_request(expires_at=NOW - HOUR))
     assert approve(desk) == 1
-    assert "its state is Expired. It expired at 2026-11-22T11:00:00Z." in " ".join(
+    assert "its state is Expired. It expired at 2026-11-22 11:00:00 UTC." in " ".join(
         desk.shown.split()
     )
 

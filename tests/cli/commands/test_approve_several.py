@@ -84,7 +84,7 @@ def test_batch_of_22_requests_needs_one_answer_and_one_signature(signed):
     assert shown[:4] == [
         "22 requests by kiro on prod-eu-1",
         "1. Delete namespace preview-0",
-        "Idle. 1 Deployment, restorable until 29 November.",
+        "Idle. 1 Deployment, restorable until 2026-11-29.",
         'Reason: "stale"',
     ]
     assert shown[66:69] == [

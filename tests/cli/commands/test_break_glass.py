@@ -30,7 +30,7 @@ def run_announce(earlier_start="", answer="patched"):
 
 @pytest.mark.parametrize("earlier_start", ["", "2026-11-22T20:00:00Z"])
 def test_hour_is_announced_under_the_callers_username(earlier_start):
-    assert "from 2026-11-22T21:06:00Z to 2026-11-22T22:06:00Z" in run_announce(earlier_start)
+    assert "from 2026-11-22 21:06:00 UTC to 2026-11-22 22:06:00 UTC" in run_announce(earlier_start)
 
 
 @pytest.mark.parametrize("earlier_start", ["2026-11-22T20:30:00Z", "2026-11-22T21:02:00Z"])

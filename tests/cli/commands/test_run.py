@@ -250,7 +250,7 @@ def test_kubeconfig_command_prints_a_kubeconfig_with_the_agents_token(home):
     status, out, err = wait_for_exit(
         start_plugin(home, "kubeconfig", "kiro", "--duration", "8h", "-n", "web")
     )
-    assert (status, err) == (0, "The token expires at 2026-12-21T07:00:00Z.\n")
+    assert (status, err) == (0, "The token expires at 2026-12-21 07:00:00 UTC.\n")
     made = json.loads(out)
     assert made["users"] == [{"name": "kiro@shop", "user": {"token": "the-agents-token"}}]
     assert made["current-context"] == "kiro@shop", "people merge it with theirs"

@@ -79,7 +79,7 @@ def test_wait_runs_the_command_once_after_approval_and_returns_its_status(agent)
     assert not agent.then
     assert (
         agent.told.getvalue()
-        == f"{PAYMENTS}: bob approved. The requester can now run the same command again, until 2026-11-22T13:01:00Z.\n"
+        == f"{PAYMENTS}: bob approved. The requester can now run the same command again, until 2026-11-22 13:01:00 UTC.\n"
     )
 
 

@@ -84,7 +84,7 @@ def test_ended_requests_are_searchable_by_reviewer_and_show_their_restore_deadli
     )
     shown = httpx.get(f"http://127.0.0.1:{site.local}/happened?person=Erin@example.com").text
     assert '<a href="/requests/delete-crm">' in shown
-    assert "Restorable until 29 November" in shown
+    assert "Restorable until 2026-11-29" in shown
 
 
 def test_passkey_list_shows_each_reviewers_last_signature_with_any_key(site):

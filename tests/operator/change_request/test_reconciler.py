@@ -37,7 +37,7 @@ def test_new_request_is_pending_and_reports_its_eligible_reviewers_once(story, o
     assert status["eligibleReviewers"] == ["bob", "carol"]
     assert status["signed"] == "0 of 1"
     assert "0 of 1" in status["message"]
-    assert "2026-11-23T12:00:00Z" in status["message"]
+    assert "2026-11-23 12:00:00 UTC" in status["message"]
     assert get_condition_statuses(status) == {"Approved": "False", "Settled": "False"}
     assert [
         (event["reason"], event["involvedObject"]["name"]) for event in operator.take_new_events()
@@ -165,7 +165,7 @@ def test_request_becomes_approved_when_the_quorum_is_reached(story, operator):
     assert status["approvals"] == [{"reviewer": "bob", "key": "main", "at": "2026-11-22T12:01:00Z"}]
     assert (
         status["message"]
-        == "bob approved. The requester can now run the same command again, until 2026-11-22T13:01:00Z."
+        == "bob approved. The requester can now run the same command again, until 2026-11-22 13:01:00 UTC."
     )
     assert get_condition_statuses(status) == {"Approved": "True", "Settled": "True"}
     assert list_event_reasons(operator) == ["Pending", "Approved"]
@@ -239,7 +239,7 @@ def test_approved_request_expires_when_its_approval_window_closes(story, operato
     status = reconcile_requests(operator, after=HOUR)
     assert (status["outcome"], status["message"]) == (
         "Expired",
-        "It was approved, but not used before 2026-11-22T13:00:00Z.",
+        "It was approved, but not used before 2026-11-22 13:00:00 UTC.",
     )
     assert get_condition_statuses(status) == {"Approved": "False", "Settled": "True"}
 

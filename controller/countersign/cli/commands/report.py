@@ -30,6 +30,7 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_time
 from countersign.presentation.change_requests import format_data_loss_counts
 from countersign.presentation.request_view import parse_change_request_view
 
@@ -200,7 +201,7 @@ def report_command(arguments: Sequence[str]) -> int:
             )
     else:
         terminal.print_line(
-            f"No change was denied or required approval since {options.since:%Y-%m-%d %H:%M} UTC."
+            f"No change was denied or required approval since {format_time(options.since)}."
         )
     for note in notes:
         terminal.print_line(style_dim(note))

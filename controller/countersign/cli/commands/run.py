@@ -44,6 +44,7 @@ from countersign.cli.terminal import Part, Terminal, style_bold, style_dim, styl
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_stored_time
 from countersign.presentation.change_requests import find_reviewer
 
 _EXIT_USAGE_ERROR: Final = 2
@@ -145,7 +146,7 @@ def kubeconfig_command(arguments: Sequence[str]) -> int:
         build_kubectl(options), options.agent, options.duration, options.namespace
     )
     Terminal().print_line(json.dumps(made, indent=2))
-    Terminal(sys.stderr).print_line(f"The token expires at {ends}.")
+    Terminal(sys.stderr).print_line(f"The token expires at {format_stored_time(ends)}.")
     return 0
 
 
@@ -216,7 +217,7 @@ def run_agent(
                         # The terminal may have been closed while the agent keeps running.
                         with suppress(OSError):
                             terminal.print_line(
-                                f"The token of {agent} could not be renewed, and expires at {token.expires_at}. The renewal is retried automatically; if your own session has expired, log in again. Error: {error}"
+                                f"The token of {agent} could not be renewed, and expires at {format_stored_time(token.expires_at)}. The renewal is retried automatically; if your own session has expired, log in again. Error: {error}"
                             )
             return own.get_seconds_until_renewal(SystemClock().now())
 

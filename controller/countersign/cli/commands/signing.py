@@ -30,6 +30,7 @@ from countersign.cli.ssh import LocalSshKeys, sign_request_text
 from countersign.cli.terminal import NoTerminalError, Terminal, print_error, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_stored_time
 from countersign.presentation.approvals import (
     add_name_suffix,
     build_approval,
@@ -440,7 +441,8 @@ def format_registered_keys(reviewer: JsonObject, verdict: ReviewerVerdict) -> st
     from countersign.signatures.ssh_key import parse_public_key  # noqa: PLC0415  # Imported lazily for a fast start; already loaded at this point
 
     def format_key(key: JsonObject) -> str:
-        end = f" until {get_string(key, 'notAfter')}" if get_string(key, "notAfter") else ""
+        not_after = format_stored_time(get_string(key, "notAfter"))
+        end = f" until {not_after}" if not_after else ""
         return f"{get_string(key, 'name')} ({parse_public_key(get_string(key, 'publicKey')).fingerprint}){end}"
 
     return ", ".join(map(format_key, get_keys_for_verdict(verdict, reviewer))) or "none"

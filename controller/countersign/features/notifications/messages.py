@@ -13,6 +13,7 @@ from countersign.api.types import Approval, ChangeRequest
 from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import Address
 from countersign.kube.document import JsonObject
+from countersign.kube.times import format_time
 from countersign.operator.reports import Notification
 from countersign.presentation.facts import (
     describe_deletion,
@@ -66,7 +67,7 @@ def build_request_notification(
         ),
         escape_markup(f"{who}{sponsors} requested it."),
         *recoverability,
-        f"Review it before {request.expires_at:%Y-%m-%d %H:%M} UTC:",
+        f"Review it before {format_time(request.expires_at)}:",
         *link,
         f"kubectl countersign approve {request.meta.name}",
     ]

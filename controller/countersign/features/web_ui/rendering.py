@@ -4,7 +4,6 @@ All text is escaped, and no text from a requester can reverse or hide other text
 """
 
 import hashlib
-from datetime import UTC, datetime
 from functools import cache
 from importlib.resources import files
 from typing import Final
@@ -12,7 +11,7 @@ from typing import Final
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
-from countersign.kube.times import render_time
+from countersign.kube.times import format_stored_time, format_time, render_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.comments import list_comments
 from countersign.presentation.details import format_approval_progress
@@ -51,9 +50,9 @@ def create_jinja_environment(host: str) -> Environment:
         split_title=split_title_around_target_name,
     )
     environment.filters.update(
-        moment=lambda time: time.replace("T", " ").replace("Z", " UTC"),
+        format_stored_time=format_stored_time,
         rfc3339=render_time,
-        short_time=_format_short_time,
+        format_time=format_time,
         byte_length=lambda text: len(text.encode("utf-8", "replace")),
         split_change_line=split_diff_line,
     )
@@ -76,8 +75,3 @@ def read_static_file(name: str) -> bytes:
 def _format_static_url(name: str) -> str:
     """With a digest, so that browsers cache a file until it changes."""
     return f"/static/{name}?{hashlib.sha256(read_static_file(name)).hexdigest()[:12]}"
-
-
-def _format_short_time(time: datetime) -> str:
-    utc = time.astimezone(UTC)
-    return f"{utc.day} {utc:%b, %H:%M} UTC"

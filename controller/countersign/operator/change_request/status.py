@@ -17,6 +17,7 @@ from countersign.decision.scale_to_zero import get_replica_count, is_request_out
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import Vote
 from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
+from countersign.kube.times import format_time
 from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
 from countersign.signatures.statement import format_timestamp
 
@@ -171,9 +172,9 @@ def determine_change_request_outcome(
             if tally.confirmer:
                 return RequestOutcome(
                     Outcome.PENDING,
-                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_timestamp(request.expires_at)}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}",
+                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_time(request.expires_at)}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}",
                 )
-            missing = f"approval ({tally.displayed_approval_count} of {tally.required} so far), until {format_timestamp(request.expires_at)}"
+            missing = f"approval ({tally.displayed_approval_count} of {tally.required} so far), until {format_time(request.expires_at)}"
             passed_over = next(
                 (f" One Approval does not count: {why}" for why in tally.invalid.values()), ""
             )
@@ -187,7 +188,7 @@ def determine_change_request_outcome(
             verb = "confirmed it" if request_state.tally.confirmation else "approved"
             return RequestOutcome(
                 Outcome.APPROVED,
-                f"{join_names_with_and(approvers)} {verb}. The requester can now run the same command again, until {format_timestamp(until)}.",
+                f"{join_names_with_and(approvers)} {verb}. The requester can now run the same command again, until {format_time(until)}.",
             )
         case RequestPhase.REJECTED:
             rejection = request_state.tally.rejection

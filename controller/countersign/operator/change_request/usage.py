@@ -19,6 +19,7 @@ from countersign.kube.document import (
     get_string,
     get_string_map,
 )
+from countersign.kube.times import format_day, parse_optional_time
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED_NAMES: Final = 2
@@ -275,8 +276,8 @@ def get_route_usage(document: JsonObject) -> TargetUsage:
 
 
 def get_cron_job_usage(document: JsonObject) -> TargetUsage:
-    last = get_string(document, "status", "lastScheduleTime")
-    ran = f"last run on {last[:10]}" if last else "it has never run"
+    last = parse_optional_time(get_string(document, "status", "lastScheduleTime"))
+    ran = f"last run on {format_day(last)}" if last else "it has never run"
     if get_mapping(document, "spec").get("suspend") and not get_list(document, "status", "active"):
         return TargetUsage(UsageState.UNUSED, f"suspended; {ran}")
     return TargetUsage(

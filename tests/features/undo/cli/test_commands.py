@@ -1,12 +1,13 @@
 """The command lines of `undo`, `changes` and `discard`, and what `changes` prints."""
 
 import json
+import shlex
 
 import pytest
 
 from countersign.features.undo.cli import changes, discard, undo
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import render_time
+from countersign.kube.times import format_time, render_time
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build
 from tests.support.objects import HOUR, KIRO, NOW
 
@@ -24,7 +25,7 @@ def run(shop, monkeypatch, capsys):
         monkeypatch.setattr(module, "SystemClock", lambda: shop)
 
     def run_command(line):
-        command, *arguments = line.split()
+        command, *arguments = shlex.split(line)
         return COMMANDS[command](arguments), capsys.readouterr().out
 
     return run_command
@@ -111,11 +112,15 @@ def test_changes_warns_of_evictions_that_concern_the_selection(shop, run):
     reach = {"deletions": {"kiro": evicted}, "updates": {"codex": evicted}}
     shop.put(build("ConfigMap", "reach", STORE, data={"reach": json.dumps(reach)}))
     said = run("changes --by kiro")[1]
-    assert (f"evicted some deletions by kiro up to {evicted}" in said, "codex" in said) == (
+    assert (
+        f"evicted some deletions by kiro up to {format_time(NOW - HOUR)}" in said,
+        "codex" in said,
+    ) == (
         True,
         False,
     )
-    assert "evicted" not in run(f"changes --since {render_time(NOW)}")[1]
+    for since in (render_time(NOW), format_time(NOW)):
+        assert "evicted" not in run(f"changes --since '{since}'")[1]
     assert json.loads(run("changes -o json")[1])["reach"] == {
         "codex": {"updates": evicted},
         "kiro": {"oldest": "2026-11-22T12:00:05Z", "deletions": evicted},

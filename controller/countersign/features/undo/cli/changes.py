@@ -39,7 +39,7 @@ from countersign.features.undo.history.plan import (
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, get_list, get_string_map
-from countersign.kube.times import render_time
+from countersign.kube.times import format_stored_time, format_time, render_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 
@@ -179,7 +179,7 @@ def show_changes(
             if pool in times:
                 terminal.print_line(
                     style_yellow(
-                        f"Warning: the history reached its size limit and evicted some {pool} by {agent} up to {times[pool]}. "
+                        f"Warning: the history reached its size limit and evicted some {pool} by {agent} up to {format_stored_time(times[pool])}. "
                         "They are not listed and cannot be undone: restore them from your own manifests or backups."
                     )
                 )
@@ -254,7 +254,7 @@ def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) ->
     entry = change.entry
     terminal.print_line(
         style_bold(
-            f"{entry.name}: {entry.username} {_OPERATION_VERBS[entry.operation]} {entry.place.display_name} at {render_time(entry.at)}."
+            f"{entry.name}: {entry.username} {_OPERATION_VERBS[entry.operation]} {entry.place.display_name} at {format_time(entry.at)}."
         ),
         f" Can undo: {undo_status}",
     )

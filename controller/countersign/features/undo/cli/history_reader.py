@@ -154,7 +154,7 @@ def _parse_namespace_argument(value: str) -> str:
 def _parse_since_argument(value: str) -> datetime:
     try:
         return (
-            datetime.fromisoformat(value.upper()).astimezone()
+            datetime.fromisoformat(value.upper().replace(" UTC", "Z")).astimezone()
             if "-" in value[1:]
             else parse_since_argument(value.lower())
         )

@@ -21,6 +21,7 @@ from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.features.undo.history.plan import WRITE_ACTIONS, UndoAction, UndoStep
 from countersign.kube.document import get_list, get_string
+from countersign.kube.times import format_stored_time
 
 _STEP_NAMES: Final = {
     UndoAction.FINISH: "resume restore",
@@ -92,7 +93,7 @@ def _build_restore_summary(
         "Not restorable",
         [style_red(each) for each in (*lost_data, *list_kinds_not_saved_for_undo(deletion_record))],
     )
-    yield "Retained until", [get_string(deletion_record.details, "until")]
+    yield "Retained until", [format_stored_time(get_string(deletion_record.details, "until"))]
 
 
 def describe_who_approved_undone_changes(

@@ -39,6 +39,7 @@ from countersign.kube.document import (
     get_uid,
 )
 from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_stored_time
 
 
 def get_volume_name(pvc: JsonObject) -> str:
@@ -120,7 +121,7 @@ def restore_pvcs(
         elif get_volume_name(claim.live):
             restorer.report_restore_failure(
                 claim.place,
-                f"A PVC of this name exists and is bound to another volume. The original volume {old} is retained until {get_string(record.details, 'until')}. To switch the PVC to the original volume, run the same command with --replace.",
+                f"A PVC of this name exists and is bound to another volume. The original volume {old} is retained until {format_stored_time(get_string(record.details, 'until'))}. To switch the PVC to the original volume, run the same command with --replace.",
             )
         else:
             keepers[record.name] = record

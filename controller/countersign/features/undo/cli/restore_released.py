@@ -42,7 +42,7 @@ from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import get_mapping, get_string
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import format_stored_time, parse_time, render_time
 
 _NOTHING_ELSE: Final = "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs. Apply your workloads and Secrets again from your own manifests."
 
@@ -228,6 +228,13 @@ def _print_plan(
             ("Restores", restored),
             ("Replaces", replaced),
             ("Not restorable", [style_red("everything else, such as workloads and Secrets")]),
-            ("Retained until", [min(get_string(each.record.details, "until") for each in disks)]),
+            (
+                "Retained until",
+                [
+                    format_stored_time(
+                        min(get_string(each.record.details, "until") for each in disks)
+                    )
+                ],
+            ),
         ]
     )

@@ -57,7 +57,7 @@ from countersign.kube.document import (
     parse_json,
 )
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import format_stored_time, parse_time, render_time
 from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.titles import format_target
@@ -292,7 +292,8 @@ def find_newest_deletion_record(
         return None
     if made[1:]:
         older = ", ".join(
-            f"{each.name} ({get_string(each.details, 'approved')})" for each in made[1:]
+            f"{each.name} ({format_stored_time(get_string(each.details, 'approved'))})"
+            for each in made[1:]
         )
         terminal.print_line(
             f"{len(made)} deletions of {deleted_object_name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"

@@ -40,13 +40,9 @@ async function post(path, body) {
   return told.said ?? "";
 }
 
-const inLocalTime = text =>
-  text.replace(/\d{4}-\d\d-\d\dT[\d:]{8}Z/g, time =>
-    new Date(time).toLocaleString("en-GB", { day: "numeric", month: "long", hour: "2-digit", minute: "2-digit", timeZoneName: "short" }));
-
 const said = one(".said[role=status]");
 function show(text, failed = false) {
-  said.textContent = inLocalTime(text);
+  said.textContent = text;
   said.classList.toggle("failed", failed);
 }
 
@@ -197,7 +193,7 @@ async function follow(form) {
     box(row).disabled = !open;
     Object.assign(row.dataset, { waits, open });
     const state = row.querySelector(".state");
-    const text = waits ? "" : inLocalTime(message);
+    const text = waits ? "" : message;
     if (state.textContent !== text) state.textContent = text;
   }
   if (rows.length) return count();
