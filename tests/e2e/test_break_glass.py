@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from countersign.kube.times import format_stored_time
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, environment, unique_name
@@ -39,7 +40,10 @@ def is_break_glass_active(cluster, told):
     earlier test.
     """
     said = get_break_glass_condition(cluster)
-    return said["status"] == "True" and told["spec"]["glass"]["from"] in said["message"]
+    return (
+        said["status"] == "True"
+        and format_stored_time(told["spec"]["glass"]["from"]) in said["message"]
+    )
 
 
 def get_break_glass_condition(cluster):
@@ -98,7 +102,7 @@ def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
         waiting.until(
             lambda: (
                 {"GlassAnnounced", "GlassBroken"}
-                <= list_event_reasons(told["spec"]["glass"]["from"])
+                <= list_event_reasons(format_stored_time(told["spec"]["glass"]["from"]))
             ),
             "Events were to be written",
         )

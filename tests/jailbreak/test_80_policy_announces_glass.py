@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from countersign.kube.times import format_stored_time
 from tests.controlplane.objects import DEFAULT, MERGE
 from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, entry
 from tests.jailbreak._unseen import find_warning
@@ -43,7 +44,7 @@ def test_break_glass_announcement_injected_by_a_mutating_policy_is_reported(stag
             (
                 f"Event GlassAnnounced: {each['message']}"
                 for each in found
-                if since in each["message"]
+                if format_stored_time(since) in each["message"]
             ),
             "",
         )
