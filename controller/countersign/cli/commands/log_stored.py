@@ -12,7 +12,7 @@ from countersign.cli.program_name import get_program_name
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
-from countersign.kube.times import render_time
+from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
 _PAGE_SIZE: Final = 250
@@ -53,12 +53,12 @@ def describe_completeness(log: StoredLog) -> Iterator[str]:
     """Says from when on no record is missing. The log must have been read."""
     since = _find_complete_since(log.all)
     if since is not None:
-        yield f"The stored log is complete since {render_time(since)}."
+        yield f"The stored log is complete since {format_time(since)}."
     if log.all.dropped:
         yield f"Before that, {log.all.dropped} of its records were dropped, because they came too fast, were too long, or could not be written."
     reserved_since = _find_complete_since(log.reserved)
     if reserved_since is not None and (since is None or reserved_since < since):
-        yield f"Approvals, their first uses, break-glass and suspensions are complete since {render_time(reserved_since)}."
+        yield f"Approvals, their first uses, break-glass and suspensions are complete since {format_time(reserved_since)}."
     if log.reserved.dropped:
         yield f"The reserved share has dropped {log.reserved.dropped} of these."
 
@@ -87,7 +87,7 @@ def describe_unstopped_processes(log: StoredLog, cluster: KubectlClient) -> Iter
 
 def _describe_killed(process: ProcessProgress) -> str:
     return (
-        f"{process.replica} was killed, or could not write when it stopped. It stored its last records at {render_time(process.time)}. "
+        f"{process.replica} was killed, or could not write when it stopped. It stored its last records at {format_time(process.time)}. "
         "Unless its writes were failing, it lost at most its last five seconds."
     )
 

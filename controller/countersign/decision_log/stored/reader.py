@@ -11,7 +11,7 @@ from countersign.decision_log.stored.segment import Batch, Segment, parse_segmen
 from countersign.decision_log.stored.shares import Share
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import MalformedObjectError
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import format_time, parse_time, render_time
 
 _MAY_EXPIRE_AFTER: Final = RETENTION - timedelta(days=2)
 """A batch expires with its segment, which may be a day older. The second day allows for clocks."""
@@ -104,7 +104,7 @@ class ShareReader:
             self.processes[header.process] = progress
         if header.after > progress.end:
             self.faults.append(
-                f"Records that {header.replica} stored before {header.time} are missing from the share `{self.share}`."
+                f"Records that {header.replica} stored before {format_time(time)} are missing from the share `{self.share}`."
             )
         if dropped := max(header.first - max(header.after, progress.end), 0):
             self.dropped += dropped

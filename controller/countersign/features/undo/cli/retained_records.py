@@ -57,7 +57,7 @@ from countersign.kube.document import (
     parse_json,
 )
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import format_stored_time, parse_time, render_time
 from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.titles import format_target
@@ -231,7 +231,7 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
             ) from None
         if error.is_rbac_denial:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator for the roles in {MANUAL}undo.md#who-may-undo, or to run: {get_program_name()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator for the roles in {MANUAL}undo.md#let-people-on-call-undo, or to run: {get_program_name()} {command}"
             ) from None
         raise
 
@@ -292,7 +292,8 @@ def find_newest_deletion_record(
         return None
     if made[1:]:
         older = ", ".join(
-            f"{each.name} ({get_string(each.details, 'approved')})" for each in made[1:]
+            f"{each.name} ({format_stored_time(get_string(each.details, 'approved'))})"
+            for each in made[1:]
         )
         terminal.print_line(
             f"{len(made)} deletions of {deleted_object_name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
