@@ -6,6 +6,7 @@ human lifts it. Break-glass lets humans, never agents or machines, change protec
 approval for an hour. It must be announced in advance.
 """
 
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -84,11 +85,13 @@ def validate_break_glass(
     return tuple(sentence for holds, sentence in rules if not holds)
 
 
-def describe_break_glass(break_glass: BreakGlass) -> str:
+def describe_break_glass(
+    break_glass: BreakGlass, write_time: Callable[[datetime], str] = format_time
+) -> str:
     # Cap the break-glass start time to avoid a datetime overflow: users may write any time, and
     # this message also appears in the warning about such a time.
     until = min(break_glass.since, _LATEST_START) + BREAK_GLASS_DURATION
-    period = f"from {format_time(break_glass.since)} to {format_time(until)}"
+    period = f"from {write_time(break_glass.since)} to {write_time(until)}"
     return f"{break_glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {break_glass.why}"
 
 

@@ -14,6 +14,7 @@ from countersign.decision.emergency import (
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Clock
+from countersign.kube.times import format_time, render_time
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import (
@@ -62,49 +63,41 @@ class BreakGlassReconciler:
         is_broken = is_break_glass_active(cluster_state, now)
         self._metrics.set_break_glass(is_broken)
         is_ahead = glass is not None and now < glass.since
-        if default is not None and glass is not None and is_ahead and glass != self._announced:
-            await self._report_break_glass_event(
-                cluster_state,
-                default,
-                "GlassAnnounced",
-                f"{describe_break_glass(glass)}. To cancel it, run this before it begins:",
-                _CANCEL_COMMAND,
-            )
-        if default is not None and glass is not None and is_broken and not self._is_broken:
-            await self._report_break_glass_event(
-                cluster_state, default, "GlassBroken", f"{describe_break_glass(glass)}."
-            )
+        if default is not None and is_ahead and glass != self._announced:
+            await self._report(cluster_state, default, "GlassAnnounced", _CANCEL_COMMAND)
+        if default is not None and is_broken and not self._is_broken:
+            await self._report(cluster_state, default, "GlassBroken")
         if default is not None and self._is_broken and not is_broken:
-            await self._report_break_glass_event(
-                cluster_state,
-                default,
-                "GlassWhole",
-                "Break-glass has ended. Protected changes require approval again.",
-            )
+            await self._report(cluster_state, default, "GlassWhole")
         self._announced, self._is_broken = glass, is_broken
 
-    async def _report_break_glass_event(
-        self,
-        cluster_state: Snapshot,
-        default_environment: ProtectedEnvironment,
-        reason: str,
-        message: str,
-        *command: str,
+    async def _report(
+        self, snapshot: Snapshot, default: ProtectedEnvironment, reason: str, *command: str
     ) -> None:
-        sentence = " ".join([message, *command])
-        append_log_record(self._records, self._clock, glass={"state": reason, "what": sentence})
+        # In the log, this sentence is all that has the times, so programs may read them from it.
+        logged = " ".join([_describe(reason, default.glass, render_time), *command])
+        append_log_record(self._records, self._clock, glass={"state": reason, "what": logged})
+        message = _describe(reason, default.glass, format_time)
         self._notify_all(
             Notification(
-                f"{_TITLES[reason]} on {escape_markup(cluster_state.cluster.name)}",
+                f"{_TITLES[reason]} on {escape_markup(snapshot.cluster.name)}",
                 "\n".join([escape_markup(message), *command]),
                 tone="success" if reason == "GlassWhole" else "warning",
             )
         )
+        sentence = " ".join([message, *command])
         await self._event_recorder.record_event(
-            build_environment_event(
-                DEFAULT_ENVIRONMENT, default_environment.meta.uid, reason, sentence
-            )
+            build_environment_event(DEFAULT_ENVIRONMENT, default.meta.uid, reason, sentence)
         )
+
+
+def _describe(reason: str, glass: BreakGlass | None, write_time: Callable[[datetime], str]) -> str:
+    if glass is None or reason == "GlassWhole":
+        return "Break-glass has ended. Protected changes require approval again."
+    sentence = f"{describe_break_glass(glass, write_time)}."
+    if reason == "GlassAnnounced":
+        return f"{sentence} To cancel it, run this before it begins:"
+    return sentence
 
 
 def build_break_glass_condition(

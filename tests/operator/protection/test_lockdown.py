@@ -6,6 +6,7 @@ Also how break-glass is reported.
 
 import asyncio
 import json
+import re
 from dataclasses import replace
 from datetime import timedelta
 
@@ -238,6 +239,8 @@ def test_break_glass_announcement_start_and_end_are_each_reported(story, operato
         "GlassWhole",
     ]
     assert "erin@example.com" in str(records[1])
+    assert re.search(r"from \S+T\S+Z to \S+T\S+Z\.", records[1]["glass"]["what"])
+    assert " UTC to " in operator.news[1].text
 
 
 def test_break_glass_cancelled_in_time_never_starts(story, operator):
