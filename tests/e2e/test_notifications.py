@@ -26,23 +26,34 @@ def was_notification_sent(messages, words):
     return any(words in f"{message['title']}\n{message['message']}\n" for _, message in messages)
 
 
-def test_notification_contains_the_approve_command(cluster, messages):
+@pytest.fixture(scope="module")
+def first_request(cluster, messages):
+    """A request whose notification was sent, and with it those of other tests' pending requests.
+
+    A combined message shows only ten notifications, pending requests first.
+    """
     request = cluster.delete_namespace("kiro", cluster.namespace("shop")).held()
     waiting.until(
-        lambda: was_notification_sent(messages, f"kubectl countersign approve {request}\n"),
-        "the command was to be sent",
-        timeout=60,
+        lambda: was_notification_sent(messages, request), "the request was to be sent", timeout=60
     )
+    return request
+
+
+def test_notification_contains_the_approve_command(cluster, messages, first_request):
+    assert was_notification_sent(messages, f"kubectl countersign approve {first_request}\n")
     waiting.until(
         lambda: any(
             each["type"] == "Told"
-            for each in cluster.api.get(path("changerequests", request))["status"]["conditions"]
+            for each in cluster.api.get(path("changerequests", first_request))["status"][
+                "conditions"
+            ]
         ),
         "the request was to say who was told",
     )
 
 
 @pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
+@pytest.mark.usefixtures("first_request")
 def test_approval_is_sent_to_the_shared_notification_address(cluster, messages):
     name = cluster.namespace("shop")
     cluster.approve(cluster.delete_namespace("kiro", name).held(), "bob")
@@ -54,6 +65,7 @@ def test_approval_is_sent_to_the_shared_notification_address(cluster, messages):
 
 
 @pytest.mark.nightly(reason="a second message to the same address waits for half a minute")
+@pytest.mark.usefixtures("first_request")
 def test_agent_suspension_is_sent_to_the_shared_notification_address(cluster, messages):
     with create_temporary_agent(cluster) as name:
         suspend_agent(cluster, name)
