@@ -6,7 +6,6 @@ left out, and Countersign runs as local processes.
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -43,6 +42,7 @@ PRECONDITIONS = {
     ),
     "kubectl countersign --as": f"kubectl wait --for=jsonpath={{.status.review.at}} {_REQUEST}",
     "--wait=false": f"kubectl wait --for=condition=Approved {_REQUEST}",
+    "countersign log show": "kubectl countersign log show --stored | grep 'approved by bob'",
     "countersign undo": (
         f"kubectl wait --for=jsonpath={{.status.outcome}}=Executed {_REQUEST}\n"
         "kubectl wait --for=jsonpath={.status.phase}=Released pv/payments-ledger --timeout=5s"
@@ -144,10 +144,6 @@ def test_tutorial_commands_print_the_documented_output_without_docker(tmp_path):
                 script = f"{step.script.rstrip()} --values {tmp_path}/values.json"
                 terminal.play(replace(step, script=script))
                 _life.run_processes(cluster, {**values, "clusterName": "tutorial"})
-            elif " logs " in step.script:
-                shutil.copyfile(
-                    cluster.paths.decisions_log, tmp_path / "home" / NAME / "decisions.log"
-                )
             else:
                 terminal.play(step)
         terminal.finish()
