@@ -13,13 +13,14 @@ class RecordFilter:
     """The name of an AgentIdentity, or an agent's username."""
     namespace: str = ""
     change_request: str = ""
+    """Its name, or a part of it."""
 
     def matches(self, record: JsonObject) -> bool:
         if self.agent and self.agent not in _list_agent_names(record):
             return False
         if self.namespace and self.namespace != _get_namespace(record):
             return False
-        return self.change_request in ("", get_string(record, "changeRequest"))
+        return self.change_request in get_string(record, "changeRequest")
 
 
 def _list_agent_names(record: JsonObject) -> list[str]:

@@ -75,6 +75,8 @@ def format_record(record: JsonObject) -> str:
     dry = " (dry run)" if record.get("dryRun") else ""
     if record.get("attempted"):
         return f"{time}  {'Attempted':<19}  {_format_requester(record)}: {_format_request(record)}{dry}"
+    if event := _format_event(record):
+        return f"{time}  {event}"
     if not get_string(record, "decision"):
         return f"{time}  {render_canonical_json({key: value for key, value in record.items() if key not in _CHAIN_FIELDS})}"
     reason = get_string(record, "fault") or get_string(record, "reason")
@@ -84,6 +86,23 @@ def format_record(record: JsonObject) -> str:
         else ""
     )
     return f"{time}  {get_string(record, 'decision'):<6}  {reason:<11}  {_format_requester(record)}: {_format_request(record)}{dry}{signed}"
+
+
+def _format_event(record: JsonObject) -> str:
+    """The line of a suspension, of break-glass or of a process's start; "" for other records."""
+    if suspension := get_mapping(record, "suspension"):
+        state = get_string(suspension, "state")
+        line = f"{state:<19}  {get_string(suspension, 'agent')}"
+        if state == "Resumed":  # The other fields are about the suspension that has ended
+            return line
+        reason = get_string(suspension, "reason") or "no reason given"
+        return f"{line}, by {get_string(suspension, 'by')}: {reason}"
+    if glass := get_mapping(record, "glass"):
+        return f"{get_string(glass, 'state'):<19}  {get_string(glass, 'what')}"
+    if start := get_mapping(record, "start"):
+        version = get_string(start, "version")
+        return f"{'Started':<19}  {get_string(record, 'replica')}, version {version}"
+    return ""
 
 
 def _format_requester(record: JsonObject) -> str:

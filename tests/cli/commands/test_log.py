@@ -125,7 +125,8 @@ class TestShow:
         }
         log = [
             "2026-11-22 21:00:00 INFO    countersign: listening",
-            '{"time":"2026-11-22T20:00:00.5Z","start":{"version":"0.1.0"},"seq":0}',
+            '{"time":"2026-11-22T20:00:00.5Z","start":{"version":"0.1.0"},"replica":"a"}',
+            '{"time":"2026-11-22T20:00:01Z","lockdownLifted":"one","seq":1}',
             build_decision_line(),
             build_decision_line(**approval),
             build_decision_line(decision="Allow", reason="Approved", reviewers=["bob", "carol"]),
@@ -141,7 +142,8 @@ class TestShow:
             '{"torn',
         ]
         assert self.run_show(capsys, write_log_file(tmp_path, log)) == [
-            '2026-11-22 20:00:00  {"start":{"version":"0.1.0"}}',
+            "2026-11-22 20:00:00  Started              a, version 0.1.0",
+            '2026-11-22 20:00:01  {"lockdownLifted":"one"}',
             "2026-11-22 21:00:00  Refuse  Pending      kiro (run by alice): DELETE namespaces payments (delete-namespace-payments-3f9a1c2e)",
             "2026-11-22 21:00:00  Allow   Accepted     bob@example.com: Approve delete-namespace-payments-3f9a1c2e",
             "2026-11-22 21:00:00  Allow   Approved     kiro (run by alice): DELETE namespaces payments "

@@ -1,7 +1,9 @@
 """`countersign log show|verify --stored`, with a kubectl that answers from files."""
 
 import json
+import os
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +14,8 @@ from tests.support.fake_kubectl import install_kubectl_script
 from tests.support.stored_log import LoggingProcess
 from tests.support.world import InMemoryCluster
 
+_SUSPENSION = {"agent": "kiro", "by": "bob", "reason": "broke it"}
+
 
 @pytest.fixture
 def world():
@@ -20,12 +24,12 @@ def world():
 
 @pytest.fixture
 def run(world, tmp_path, monkeypatch, capsys):
-    """Runs `log`. The segments come in two pages, and `pods` are the pods that run."""
+    """Runs `log`. The segments come in two pages, and `pods` run; None forbids listing them."""
     script = f"""echo "$@" >> {tmp_path}/calls
 case "$*" in
 *continue=more*) cat {tmp_path}/second ;;
 *decisionlogsegments*) cat {tmp_path}/first ;;
-*pods*) cat {tmp_path}/pods ;;
+*pods*) grep items {tmp_path}/pods || ! echo "Error from server (Forbidden)" >&2 ;;
 *) echo '{{}}' ;;
 esac"""
     install_kubectl_script(tmp_path, monkeypatch, script)
@@ -35,8 +39,10 @@ esac"""
         answers = {
             "first": {"items": segments[:1], "metadata": {"continue": "more"}},
             "second": {"items": segments[1:]},
-            "pods": {"items": [{"metadata": {"name": name}} for name in pods]},
+            "pods": {},
         }
+        if pods is not None:
+            answers["pods"]["items"] = [{"metadata": {"name": name}} for name in pods]
         for name, answer in answers.items():
             (tmp_path / name).write_text(json.dumps(answer))
         return main(["log", *command.split()]), *capsys.readouterr()
@@ -67,6 +73,7 @@ async def webhook(world):
         ("-n shop", [0, 2]),
         ("--namespace other", [3]),
         ("--change-request delete-shop", [0, 1]),
+        ("--change-request shop", [0, 1]),
         ("--agent kiro -n shop", [0]),
         ("--since 1h", []),
         ("--s 2d", [0, 1, 2, 3, 4]),
@@ -93,6 +100,39 @@ def test_show_at_a_terminal_reads_the_stored_log_of_the_chosen_context(
     assert "--context=prod" in (tmp_path / "calls").read_text()
 
 
+async def test_show_explains_attempts_and_an_empty_result(run, webhook):
+    assert run("show --stored --agent nobody")[2].startswith("No record matches.\n")
+    assert "attempted" not in run("show --stored")[2]
+    webhook.log(attempted=True)
+    await webhook.writer.flush()
+    assert run("show --stored")[2].startswith("An attempted write has no outcome")
+
+
+@pytest.mark.parametrize("command", ["show", "verify"])
+def test_empty_input_suggests_the_stored_log(run, command, monkeypatch):
+    with Path(os.devnull).open() as empty:
+        monkeypatch.setattr("sys.stdin", empty)
+        monkeypatch.setattr(empty, "fileno", lambda: os.open(os.devnull, os.O_RDONLY))
+        status, _, err = run(command)
+    assert (status, err.endswith("add --stored.\n")) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("record", "words"),
+    [
+        ({"suspension": {**_SUSPENSION, "state": "Suspended"}}, "Suspended kiro, by bob: broke it"),
+        ({"suspension": {**_SUSPENSION, "state": "Resumed"}}, "Resumed kiro"),
+        ({"glass": {"state": "GlassWhole", "what": "It ended."}}, "GlassWhole It ended."),
+        ({"start": {"version": "1.2"}}, "Started webhook-a, version 1.2"),
+    ],
+)
+async def test_records_of_events_are_shown_in_words(run, world, record, words):
+    operator = LoggingProcess(world)
+    operator.log(**record)
+    await operator.writer.flush()
+    assert run("show --stored")[1].split()[2:] == words.split()
+
+
 def test_json_output_verifies_as_a_file(run, webhook, tmp_path):
     (tmp_path / "saved").write_text(run("show --stored -o json")[1])
     assert run(f"verify {tmp_path}/saved")[0] == 0
@@ -102,8 +142,9 @@ def test_json_output_verifies_as_a_file(run, webhook, tmp_path):
     ("pods", "words"),
     [
         (["webhook-a"], None),
-        (["webhook-b"], "webhook-a was killed"),
-        ([], "These replicas still run, or were killed"),
+        (["webhook-b"], "A process of webhook-a was killed"),
+        ([], "No pod of Countersign runs."),
+        (None, "These replicas still run, or were killed"),
     ],
 )
 def test_verify_names_a_killed_pod_and_passes(run, webhook, pods, words):

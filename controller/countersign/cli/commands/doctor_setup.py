@@ -254,7 +254,8 @@ def check_log_collector(
     found = [get_namespaced_name(each) for each in daemon_sets or () if _is_log_collector(each)]
     if not found and any(map(_reports_log_stored, objects.environments)):
         return Finding(
-            FindingState.OK, f"To keep the decision log beyond the cluster's limits, {remedy}"
+            FindingState.OK,
+            f"The decision log outlasts its pods, for up to 30 days. To keep more, {remedy}",
         )
     if daemon_sets is None:
         return Finding(

@@ -39,10 +39,10 @@ _PROGRESS_DELAY_SECONDS: Final = 2.0
 """Progress is shown once reading has taken this many seconds."""
 
 _SHOW_EXAMPLES: Final = """\
-  {program} log show --since 24h                  what the cluster has stored of the last day
-  {program} log show --agent kiro -n payments     what one agent did in one namespace
-  {program} log show --stored -o json             whole records, for a script
-  {program} log show decisions.log                a log that you have shipped
+  {program} log show --stored --since 24h             the last day
+  {program} log show --stored --agent kiro -n shop    what one agent did in one namespace
+  {program} log show --stored -o json                 whole records, for a script
+  {program} log show decisions.log                    a log that you have shipped
 """
 
 T = TypeVar("T")
@@ -64,23 +64,42 @@ def log_command(arguments: Sequence[str]) -> int:
 def show_command(arguments: Sequence[str]) -> int:
     """Exits with status 2 if the input has no decision record."""
     options = _parse_show_arguments(arguments)
-    wanted = RecordFilter(options.agent, options.namespace, options.change_request)
-    render = render_canonical_json if options.output else format_record
-    terminal = Terminal()
-
-    def print_records(log_lines: Iterable[str]) -> None:
-        records = read_records(log_lines, options.since, on_unreadable=warn_of_unreadable_lines)
-        for record in filter(wanted.matches, records):
-            terminal.print_line(sanitize_line(render(record)))
-
+    printer = _RecordPrinter(options)
     try:
         if options.stored or (options.file is None and sys.stdin.isatty()):
-            _show_stored_log(build_kubectl(options), print_records)
+            _show_stored_log(build_kubectl(options), printer)
         else:
-            read_log(options.file or "-", print_records, quiet=sys.stdout.isatty())
+            read_log(options.file or "-", printer.print_records, quiet=sys.stdout.isatty())
     except NoRecordError as error:
-        return print_and_return_status(2, str(error))
+        return _report_unusable_log(error, options)
     return 0
+
+
+def _report_unusable_log(error: NoRecordError, options: argparse.Namespace) -> int:
+    if options.file is None and not options.stored and not sys.stdin.isatty():
+        return print_and_return_status(
+            2, f"{error} To read the log that the cluster has stored, add --stored."
+        )
+    return print_and_return_status(2, str(error))
+
+
+class _RecordPrinter:
+    """Prints the records that the options select, and remembers what it has printed."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self._since = options.since
+        self._filter = RecordFilter(options.agent, options.namespace, options.change_request)
+        self._render = render_canonical_json if options.output else format_record
+        self.has_printed = False
+        self.has_printed_attempt = False
+
+    def print_records(self, log_lines: Iterable[str]) -> None:
+        terminal = Terminal()
+        records = read_records(log_lines, self._since, on_unreadable=warn_of_unreadable_lines)
+        for record in filter(self._filter.matches, records):
+            terminal.print_line(sanitize_line(self._render(record)))
+            self.has_printed = True
+            self.has_printed_attempt |= "attempted" in record
 
 
 def _parse_show_arguments(arguments: Sequence[str]) -> argparse.Namespace:
@@ -111,7 +130,7 @@ def _parse_show_arguments(arguments: Sequence[str]) -> argparse.Namespace:
         "--change-request",
         default="",
         metavar="NAME",
-        help="show only the denials, approvals and uses of this change request",
+        help="show only the denials, approvals and uses of this change request; a part of its name is enough",
     )
     parser.add_argument(
         "-o",
@@ -123,13 +142,17 @@ def _parse_show_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     return parser.parse_args(arguments)
 
 
-def _show_stored_log(
-    cluster: KubectlClient, print_records: Callable[[Iterable[str]], None]
-) -> None:
+def _show_stored_log(cluster: KubectlClient, printer: _RecordPrinter) -> None:
     log = fetch_stored_log(cluster, SystemClock().now())
     with suppress(NoRecordError):  # Damaged segments have no records, and are reported below
-        print_records(log.read_lines())
+        printer.print_records(log.read_lines())
     notes = Terminal(sys.stderr)
+    if not printer.has_printed:
+        notes.print_line("No record matches.")
+    if printer.has_printed_attempt:
+        notes.print_line(
+            f"An attempted write has no outcome in the log, and has usually succeeded. To see what changed, run: {get_program_name()} changes"
+        )
     if log.faults:
         notes.print_line(
             f"Stored records were changed or are missing. For details, run: {get_program_name()} log verify --stored"
@@ -202,6 +225,8 @@ def verify_command(arguments: Sequence[str]) -> int:
         if options.stored:
             return _verify_stored_log(cluster, witnesses)
         result = read_log(options.file or "-", verify_log)
+    except NoRecordError as error:
+        return _report_unusable_log(error, options)
     except CountersignError as error:
         return print_and_return_status(2, str(error))
     return _print_log_verification_result(result, witnesses, is_complete_log=not options.rotated)

@@ -80,20 +80,22 @@ def describe_unstopped_processes(log: StoredLog, cluster: KubectlClient) -> Iter
             yield _describe_killed(process)
         elif not running:
             unknown.append(process.replica)
-    if unknown:
-        replicas = format_truncated_list(unknown, _MAX_REPLICAS_LISTED)
+    replicas = format_truncated_list(unknown, _MAX_REPLICAS_LISTED)
+    if unknown and running is None:
         yield f"These replicas still run, or were killed and may have lost their last five seconds: {replicas}."
+    elif unknown:
+        yield f"No pod of Countersign runs. The last process of each of these replicas recorded no stop, as after an uninstall, and may have lost its last five seconds: {replicas}."
 
 
 def _describe_killed(process: ProcessProgress) -> str:
     return (
-        f"{process.replica} was killed, or could not write when it stopped. It stored its last records at {format_time(process.time)}. "
+        f"A process of {process.replica} was killed, or could not write when it stopped. It stored its last records at {format_time(process.time)}. "
         "Unless its writes were failing, it lost at most its last five seconds."
     )
 
 
-def _list_running_pods(cluster: KubectlClient) -> Sequence[str]:
-    """Returns nothing if the user may not list pods."""
+def _list_running_pods(cluster: KubectlClient) -> Sequence[str] | None:
+    """Returns None if the user may not list pods."""
     pods = list_if_allowed(
         cluster,
         "pods",
@@ -101,4 +103,6 @@ def _list_running_pods(cluster: KubectlClient) -> Sequence[str]:
         "--selector=app.kubernetes.io/part-of=countersign",
         "--field-selector=status.phase=Running",
     )
-    return [get_name(pod) for pod in pods or ()]
+    if pods is None:
+        return None
+    return [get_name(pod) for pod in pods]

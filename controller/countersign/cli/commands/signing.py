@@ -198,9 +198,12 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         if self.verdict is ReviewerVerdict.CONFIRM:
             check_reviewer_can_confirm_own_request(me, request)
         elif eligible is not None and not request.is_eligible(me):
+            instead = ""
+            if self.verdict is ReviewerVerdict.REJECT:
+                instead = f"\nAs the requester or a sponsor, withdraw it instead: {get_program_name()} withdraw {request.name}"
             raise CountersignError(
                 f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {join_truncated(eligible) or 'none is registered yet'}.\n"
-                "The requester and the agent's sponsors are never eligible, and an environment may require a team."
+                f"The requester and the agent's sponsors are never eligible, and an environment may require a team.{instead}"
             )
         if not self.own_keys.keys:
             raise NoKeyError(

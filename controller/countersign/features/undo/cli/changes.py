@@ -245,9 +245,17 @@ def _format_table_row(
         ),
         entry.place.display_name,
         str(len(changes_with_undo_status)),
-        "; ".join(dict.fromkeys(verdict for _, verdict in changes_with_undo_status)),
+        _join_verdicts([verdict for _, verdict in changes_with_undo_status]),
         format_truncated_list(fields, 2) if fields else "",
     )
+
+
+def _join_verdicts(verdicts: Sequence[str]) -> str:
+    """That of the latest change comes first, because the row has that change's name."""
+    latest = verdicts[-1]
+    if earlier := [each for each in dict.fromkeys(verdicts) if each != latest]:
+        return f"{latest} (earlier changes: {'; '.join(earlier)})"
+    return latest
 
 
 def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) -> None:
