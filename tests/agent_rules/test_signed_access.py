@@ -276,7 +276,7 @@ def test_webhook_denies_a_request_that_reaches_it_but_matches_no_agent_rule(stor
 
 
 def test_denial_metric_is_labelled_with_the_agent_rule_that_denied(story):
-    assert request_workload(story, hostPID=True).chain["rule"] == "NodeAccess"
+    assert request_workload(story, hostPID=True).log_fields["rule"] == "NodeAccess"
     assert (
         story.main.metrics.registry.get_sample_value(
             "countersign_rule_refusals_total", {"rule": "NodeAccess"}

@@ -19,7 +19,7 @@ from countersign.cache.views import LiveReadQuery, LiveReadResult
 from countersign.decision_log.writer import StreamDecisionLog
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
-from countersign.signatures.statement import list_valid_names_for_change_request
+from countersign.signatures.statement import list_request_names
 from countersign.webhook.change_request_client import ApiChangeRequestStore
 from countersign.webhook.metrics import PrometheusMetrics
 from tests.support.objects import HOUR, build_change_request
@@ -113,7 +113,7 @@ def _generate_change_requests(size: InstallationSize, now: datetime) -> Iterator
         )
         body = render_change_request(request)
         body["metadata"] = {
-            "name": next(list_valid_names_for_change_request(request)),
+            "name": next(list_request_names(request)),
             "uid": str(UUID(int=number)),
             "creationTimestamp": "2026-01-01T00:00:00Z",
         }

@@ -55,9 +55,7 @@ def test_approval_signatures_made_with_earlier_versions_still_verify(commit: str
         by_kind[each["kind"]][each["metadata"]["name"]] = PARSERS[each["kind"]](each)
     for name, request in by_kind["ChangeRequest"].items():
         assert statement.render_text_to_sign(request) == request.statement
-        assert name in statement.list_valid_names_for_change_request(request), (
-            "the name binds the act"
-        )
+        assert name in statement.list_request_names(request), "the name binds the act"
     types = set()
     for approval in by_kind["Approval"].values():
         request, reviewer = (

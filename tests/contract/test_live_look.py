@@ -20,7 +20,7 @@ from countersign.kube.client import (
     _parse_response,
 )
 from countersign.kube.errors import CannotDecideError
-from countersign.signatures.statement import compute_requested_change_digest
+from countersign.signatures.statement import compute_act_digest
 from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body
 from tests.support.contracts import ENVIRONMENT
 from tests.support.objects import build_change_request
@@ -187,7 +187,7 @@ async def test_live_read_finds_a_change_request_missing_from_the_cache(look, wor
     request = build_change_request()
     world.create("changerequests", request.meta.name, spec=render_change_request(request)["spec"])
     found = (await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)).snapshot
-    assert [each.meta.name for each in found.rounds[compute_requested_change_digest(request)]] == [
+    assert [each.meta.name for each in found.rounds[compute_act_digest(request)]] == [
         request.meta.name
     ]
     assert found.namespaces.keys() == {"payments", "kube-system"}
@@ -196,7 +196,7 @@ async def test_live_read_finds_a_change_request_missing_from_the_cache(look, wor
     world.delete("namespaces", "payments")
     found = (await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)).snapshot
     assert request.meta.name not in found.requests
-    assert tuple(found.rounds.get(compute_requested_change_digest(request), ())) == ()
+    assert tuple(found.rounds.get(compute_act_digest(request), ())) == ()
     assert "payments" not in found.namespaces
     assert "kube-system" in found.namespaces
 

@@ -20,10 +20,12 @@ from countersign.api.types import (
 from countersign.decision.classify import Deletion
 from countersign.decision.config_validation import validate_reviewer
 from countersign.decision.coverage import ApplicableEnvironments
-from countersign.decision.decide import AllowVerdict, DecisionFacts, DenyVerdict, decide_admission
+from countersign.decision.decide import DecisionFacts, decide_admission
+from countersign.decision.new_approval import validate_new_approval
 from countersign.decision.passkeys import WebUiConfig
-from countersign.decision.quorum import RequestPhase, evaluate_change_request, validate_new_approval
+from countersign.decision.quorum import RequestPhase, evaluate_change_request
 from countersign.decision.response import Reason
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.decision.weakening import adds_self_confirmation_keys
 from countersign.signatures.ssh_signature import APPROVE, CONFIRM
@@ -171,7 +173,7 @@ def test_passkey_cannot_confirm_a_change_if_the_environment_accepts_only_hardwar
             protect_from=ProtectFrom.PEOPLE, people_confirm=True, hardware_keys_only=strict
         )
         alone, here = (
-            replace(snapshot(each, build_person("bob"), held, BY_DAVE, signed), page=PAGE)
+            replace(snapshot(each, build_person("bob"), held, BY_DAVE, signed), web_ui=PAGE)
             for each in (build_reviewer_dave(passkey), both)
         )
         assert compute_request_state(here).phase is (

@@ -20,9 +20,7 @@ from countersign.api.types import (
 from countersign.decision.classify import ConfigResourceWrite, Deletion, NamespaceRelabel
 from countersign.decision.coverage import ApplicableEnvironments
 from countersign.decision.decide import (
-    AllowVerdict,
     DecisionFacts,
-    DenyVerdict,
     decide_admission,
     find_environments_requiring_approval,
     find_latest_change_request,
@@ -30,7 +28,15 @@ from countersign.decision.decide import (
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from countersign.signatures.statement import compute_requested_change_digest
+from countersign.decision.verdict import (
+    AllowVerdict,
+    AwaitingApproval,
+    DenyVerdict,
+    Forbidden,
+    NeedsChangeRequest,
+    Rejected,
+)
+from countersign.signatures.statement import compute_act_digest
 from tests.support.objects import (
     HOUR,
     KIRO,
@@ -242,17 +248,14 @@ def test_only_approvals_of_the_newest_request_for_a_change_count():
     )
     world = (REQUEST, build_approval(REQUEST), second)
     found = assert_denied(decide_admission(build_facts(NAMESPACE, *world)))
-    assert (found.request, found.next_round) == (second, 0)
+    assert (type(found), found.change_request) == (AwaitingApproval, second)
     assert (
         assert_allowed(
             decide_admission(build_facts(NAMESPACE, *world, build_approval(second, "carol")))
         )
         is Reason.APPROVED
     )
-    assert (
-        find_latest_change_request(compute_requested_change_digest(REQUEST), build_snapshot(*world))
-        == second
-    )
+    assert find_latest_change_request(compute_act_digest(REQUEST), build_snapshot(*world)) == second
     assert find_latest_change_request("unknown", build_snapshot(*world)) is None
 
 
@@ -292,7 +295,7 @@ def test_approval_from_before_an_upgrade_stays_valid_though_it_counted_no_load_b
 def test_approved_namespace_deletion_covers_deletions_inside_it():
     found = decide_admission(build_facts(CLAIM, REQUEST, build_approval(REQUEST)))
     assert isinstance(found, AllowVerdict)
-    assert (found.reason, found.request) == (Reason.COVERED, REQUEST)
+    assert (found.reason, found.change_request) == (Reason.COVERED, REQUEST)
 
 
 NOT_COVERED = [
@@ -329,7 +332,7 @@ def test_approved_pvc_deletion_does_not_cover_its_namespace():
         assert_denied(decide_admission(build_facts(NAMESPACE, claim, build_approval(claim)))).reason
         is Reason.PENDING
     )
-    assert build_facts(NAMESPACE).namespace_deletion_to_approve is None
+    assert build_facts(NAMESPACE).namespace_deletion is None
 
 
 # ── 5: audit ──────────────────────────────────────────────────────────────────────────────────────
@@ -370,48 +373,49 @@ NO = build_approval(REQUEST, "carol", at=REJECTED_AT, verdict=ReviewerVerdict.RE
 
 
 @pytest.mark.parametrize(
-    ("signed", "now", "reason", "next_round"),
+    ("signed", "now", "kind"),
     [
-        pytest.param((), LATER, Reason.PENDING, 0, id="waits"),
-        pytest.param((), REQUEST.expires_at, Reason.PENDING, 2, id="expired: the next round opens"),
+        pytest.param((), LATER, AwaitingApproval, id="waits"),
+        pytest.param(
+            (), REQUEST.expires_at, NeedsChangeRequest, id="expired: the next round opens"
+        ),
         pytest.param(
             (build_approval(REQUEST, at=NOW),),
             NOW + HOUR,
-            Reason.PENDING,
-            2,
+            NeedsChangeRequest,
             id="not used in time: the next round opens",
         ),
-        pytest.param((build_approval(REQUEST), NO), LATER, Reason.REJECTED, 0, id="rejected"),
+        pytest.param((build_approval(REQUEST), NO), LATER, Rejected, id="rejected"),
         pytest.param(
             (NO,),
             REJECTED_AT + HOUR - timedelta(seconds=1),
-            Reason.REJECTED,
-            0,
+            Rejected,
             id="rejected, within the cool-off",
         ),
         pytest.param(
             (NO,),
             REJECTED_AT + HOUR,
-            Reason.PENDING,
-            2,
+            NeedsChangeRequest,
             id="after the cool-off the next round opens",
         ),
-        pytest.param((NO,), REQUEST.expires_at + HOUR, Reason.PENDING, 2, id="long after"),
+        pytest.param((NO,), REQUEST.expires_at + HOUR, NeedsChangeRequest, id="long after"),
         pytest.param(
             (replace(NO, meta=Meta("no"), counted=True),),
             REQUEST.expires_at + HOUR,
-            Reason.REJECTED,
-            0,
+            Rejected,
             id="a rejection without a time stands",
         ),
     ],
 )
 def test_new_change_request_opens_after_the_old_one_expires_or_an_hour_after_its_rejection(
-    signed, now, reason, next_round
+    signed, now, kind
 ):
     found = assert_denied(decide_admission(build_facts(NAMESPACE, REQUEST, *signed, now=now)))
-    assert (found.reason, found.next_round, found.request) == (reason, next_round, REQUEST)
-    if reason is Reason.REJECTED:
+    assert (type(found), found.change_request) == (kind, REQUEST)
+    assert found.reason is (Reason.REJECTED if kind is Rejected else Reason.PENDING)
+    if kind is NeedsChangeRequest:
+        assert found.next_round == 2
+    if kind is Rejected:
         assert found.until == (
             NO.meta.created + HOUR if NO.meta.created and signed[-1].meta.created else None
         )
@@ -419,7 +423,7 @@ def test_new_change_request_opens_after_the_old_one_expires_or_an_hour_after_its
 
 def test_first_denial_of_a_change_opens_its_first_change_request():
     found = assert_denied(decide_admission(build_facts()))
-    assert (found.reason, found.next_round, found.request, found.environments) == (
+    assert (found.reason, found.next_round, found.change_request, found.environments) == (
         Reason.PENDING,
         1,
         None,
@@ -432,7 +436,7 @@ def test_creation_with_generate_name_cannot_be_approved():
     found = assert_denied(
         decide_admission(build_facts(replace(SETTING, generated=True), who=human))
     )
-    assert (found.reason, found.next_round) == (Reason.FORBIDDEN, 0)
+    assert (type(found), found.reason) == (Forbidden, Reason.FORBIDDEN)
     assert "metadata.name" in found.sentence
     assert assert_denied(decide_admission(build_facts(SETTING, who=human))).reason is Reason.PENDING
     assert (

@@ -9,7 +9,7 @@ import pytest
 
 from countersign.api.types import Change, Losses, Target
 from countersign.decision.classify import Deletion
-from countersign.decision.own_work import get_creator, is_recently_created_by_requester
+from countersign.decision.own_work import get_creator, is_own_work
 from tests.support.objects import HOUR, KIRO, NOW, build_environment, build_snapshot
 
 NOTE = {"kube-countersign.dev/created-by": KIRO}
@@ -25,7 +25,7 @@ MINE, NOBODY_LOOKED = frozenset({KIRO}), None
 
 
 def counts_as_own_work(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
-    return is_recently_created_by_requester(
+    return is_own_work(
         at, deletion, created, frozenset(filter(None, [by])), now, losses, build_snapshot()
     )
 

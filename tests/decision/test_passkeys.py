@@ -9,8 +9,9 @@ import pytest
 
 from countersign.api.types import Meta, Reviewer, ReviewerKey
 from countersign.decision.config_validation import validate_reviewer
+from countersign.decision.new_approval import validate_new_approval
 from countersign.decision.passkeys import WebUiConfig
-from countersign.decision.quorum import RequestPhase, evaluate_change_request, validate_new_approval
+from countersign.decision.quorum import RequestPhase, evaluate_change_request
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.signatures.ssh_signature import APPROVE
 from countersign.signatures.statement import render_text_to_sign
@@ -51,7 +52,7 @@ def build_passkey_approval(phone=PHONE, name="bob"):
 
 
 def build_snapshot(*objects, page=PAGE):
-    return replace(snapshot(REQUEST, *objects), page=page)
+    return replace(snapshot(REQUEST, *objects), web_ui=page)
 
 
 def test_passkey_approval_submitted_by_the_web_ui_counts():

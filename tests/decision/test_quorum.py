@@ -19,11 +19,11 @@ from countersign.api.types import (
     SubjectKind,
 )
 from countersign.decision.identify import Agent, Human, Machine
+from countersign.decision.new_approval import validate_new_approval
 from countersign.decision.quorum import (
     MAX_APPROVALS,
     RequestPhase,
     count_approvals,
-    validate_new_approval,
 )
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.signatures.ssh_signature import REJECT

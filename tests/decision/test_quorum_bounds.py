@@ -42,7 +42,7 @@ def verified(monkeypatch):
         return real(brought, *rest)
 
     monkeypatch.setattr("countersign.decision.quorum.MAX_APPROVALS", MOST)
-    monkeypatch.setattr("countersign.decision.quorum.verify_approval_signature", prove)
+    monkeypatch.setattr("countersign.decision.approvers.verify_approval_signature", prove)
     return names
 
 

@@ -6,7 +6,8 @@ import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Meta, Target
-from countersign.decision.quorum import RequestPhase, validate_new_approval
+from countersign.decision.new_approval import validate_new_approval
+from countersign.decision.quorum import RequestPhase
 from countersign.decision.votes import ApprovalRefused
 from countersign.signatures.ssh_signature import APPROVE, APPROVE_LIST, REJECT_LIST
 from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign

@@ -46,7 +46,7 @@ def build_request(user=AGENT, **changes):
 REFUSAL = AdmissionAnswer(
     allowed=False,
     reason=Reason.PENDING,
-    chain={
+    log_fields={
         "agents": ["kiro"],
         "sponsors": ["alice"],
         "reviewers": [],
@@ -110,7 +110,7 @@ def test_log_record_omits_service_account_for_humans_and_takes_target_name_from_
 
 def test_extra_record_fields_cannot_overwrite_user_or_decision():
     answer = AdmissionAnswer(
-        allowed=False, reason=Reason.PENDING, chain={"user": "somebody", "decision": "Allow"}
+        allowed=False, reason=Reason.PENDING, log_fields={"user": "somebody", "decision": "Allow"}
     )
     record = build_decision_record(build_request(), answer, now=NOW, milliseconds=0)
     assert (record["user"], record["decision"]) == (AGENT.username, "Refuse")
@@ -370,7 +370,7 @@ def test_log_with_both_spellings_of_a_bad_signature_is_verified_and_shown(tmp_pa
     lines = []
     for fault in ("InvalidSshSignatureError", "SignatureRefused"):
         fields = {"changeRequest": "delete-x", "verdict": "Approve", "fault": fault}
-        answer = AdmissionAnswer(allowed=False, reason=Reason.INVALID, chain=fields)
+        answer = AdmissionAnswer(allowed=False, reason=Reason.INVALID, log_fields=fields)
         record = build_decision_record(build_request(), answer, now=NOW, milliseconds=1)
         line, head = head.append(record)
         lines.append(line + "\n")

@@ -17,7 +17,15 @@ import yaml
 from countersign.agent_rules import accounts
 from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.api.types import BreakGlass, Suspension, Target
-from countersign.decision import classify, decide, denial, quorum, scale_to_zero, votes
+from countersign.decision import (
+    approvers,
+    classify,
+    decide,
+    denial,
+    new_approval,
+    scale_to_zero,
+    votes,
+)
 from countersign.decision.config_validation import validate_environment
 from countersign.decision.emergency import validate_break_glass
 from countersign.decision.follow_up import FollowUpBlock
@@ -110,7 +118,7 @@ def _collect_webhook_messages() -> Iterator[str]:
     yield from (answer.message for answers in ANSWERS.values() for answer in answers)
     yield from (
         denial.deny_forbidden(CASE, sentence).message
-        for sentence in _extract_message_arguments("DenyVerdict", decide)
+        for sentence in _extract_message_arguments("Forbidden", decide)
     )
     yield from (
         denial.deny_unrecognized_request(why).message
@@ -133,7 +141,7 @@ def _collect_webhook_messages() -> Iterator[str]:
 
 
 def _collect_reviewer_messages() -> Iterator[str]:
-    for module in (votes, quorum, scale_to_zero):
+    for module in (votes, approvers, new_approval, scale_to_zero):
         yield from _extract_message_arguments("ApprovalRefused", module)
     for function in ("InvalidSshSignatureError", "_raise_unsupported"):
         yield from _extract_message_arguments(function, ssh_signature)

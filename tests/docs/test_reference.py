@@ -2,7 +2,7 @@
 
 from countersign.api.v1alpha1 import parse_change_request
 from countersign.signatures.statement import (
-    list_valid_names_for_change_request,
+    list_request_names,
     render_text_to_sign,
 )
 from tests.docs.pages import load_page
@@ -26,4 +26,4 @@ def test_documented_change_requests_name_and_text_to_sign_match_its_fields() -> 
     example["metadata"] |= {"uid": "u", "resourceVersion": "1"}
     request = parse_change_request(example)
     assert example["spec"]["statement"] == render_text_to_sign(request)
-    assert example["metadata"]["name"] == next(list_valid_names_for_change_request(request))
+    assert example["metadata"]["name"] == next(list_request_names(request))

@@ -118,7 +118,7 @@ class ReviewStateMachine(RuleBasedStateMachine):
         assert not self.alarm.heard, self.alarm.heard[0].getMessage() + str(
             self.alarm.heard[0].exc_info
         )
-        told = f"{request.operation} {request.resource} {request.namespace}/{request.name} by {request.user.username}: {answer.message or answer.chain}"
+        told = f"{request.operation} {request.resource} {request.namespace}/{request.name} by {request.user.username}: {answer.message or answer.log_fields}"
         if answer.allowed:
             needed = {GROUND.get(answer.reason)}
             # A harmless change to our custom resources may still require approval (see below), and

@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 
 from countersign.api.types import ChangeRequest, Meta
-from countersign.decision.quorum import validate_new_approval
+from countersign.decision.new_approval import validate_new_approval
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from tests.support.objects import (
     MINUTE,

@@ -31,10 +31,10 @@ from countersign.api.v1alpha1.reviewer import MAX_KEYS_PER_CHANGE
 from countersign.kube.document import parse_json
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.statement import (
-    compute_requested_change_digest,
+    compute_act_digest,
     format_change_lines,
     format_timestamp,
-    list_valid_names_for_change_request,
+    list_request_names,
     render_text_to_sign,
 )
 from tests.support.objects import build_change_request, get_software_key
@@ -130,8 +130,8 @@ def test_change_digests_request_names_and_signed_texts_match_the_golden_vectors(
     request = parse_change_request(
         {**vector["changeRequest"], "spec": {**vector["changeRequest"]["spec"], "statement": "any"}}
     )
-    assert compute_requested_change_digest(request) == vector["act"]
-    assert list(list_valid_names_for_change_request(request)) == vector["names"]
+    assert compute_act_digest(request) == vector["act"]
+    assert list(list_request_names(request)) == vector["names"]
     assert render_text_to_sign(request).encode("ascii") == statement
 
 
@@ -221,16 +221,14 @@ _PLAIN = build_change_request()
 def test_digest_that_identifies_a_change_depends_only_on_the_requests_identifying_fields(
     other: ChangeRequest, same: bool
 ) -> None:
-    assert (
-        compute_requested_change_digest(other) == compute_requested_change_digest(_PLAIN)
-    ) is same
+    assert (compute_act_digest(other) == compute_act_digest(_PLAIN)) is same
 
 
 @given(requests)
 def test_candidate_request_names_are_valid_and_have_growing_hash_suffixes(
     request: ChangeRequest,
 ) -> None:
-    found = list(list_valid_names_for_change_request(request))
+    found = list(list_request_names(request))
     lengths = [len(name.rpartition("-")[2]) for name in found]
     assert lengths == [8, 16, 32, 64]
     for name in found:
@@ -243,21 +241,19 @@ def test_candidate_request_names_are_valid_and_have_growing_hash_suffixes(
 def test_change_request_name_describes_its_target_and_differs_when_the_request_is_reopened() -> (
     None
 ):
-    first = next(list_valid_names_for_change_request(_PLAIN))
+    first = next(list_request_names(_PLAIN))
     assert re.fullmatch(r"delete-namespace-payments-[0-9a-f]{8}", first)
-    assert next(list_valid_names_for_change_request(replace(_PLAIN, round=2))) != first
+    assert next(list_request_names(replace(_PLAIN, round=2))) != first
     claim = replace(_PLAIN, target=Target("", "v1", "persistentvolumeclaims", "data.db", "shop"))
     digest = hashlib.sha256(
-        json.dumps([compute_requested_change_digest(claim), 1], separators=(",", ":")).encode()
+        json.dumps([compute_act_digest(claim), 1], separators=(",", ":")).encode()
     ).hexdigest()
     ends = (digest[:8], digest[:16], digest[:32], digest)
-    assert list(list_valid_names_for_change_request(claim)) == [
+    assert list(list_request_names(claim)) == [
         f"delete-persistentvolumeclaim-shop-data-db-{end}" for end in ends
     ]
     endless = next(
-        list_valid_names_for_change_request(
-            replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250))
-        )
+        list_request_names(replace(_PLAIN, target=replace(_PLAIN.target, name="x" * 250)))
     )
     assert len(endless) == 150 + 1 + 8
 

@@ -19,8 +19,8 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.client import KubernetesApi
 from countersign.kube.clock import SystemClock
 from countersign.signatures.statement import (
-    compute_requested_change_digest,
-    list_valid_names_for_change_request,
+    compute_act_digest,
+    list_request_names,
     render_text_to_sign,
 )
 from countersign.webhook.change_request_client import ApiChangeRequestStore
@@ -119,7 +119,7 @@ async def create_change_request(site: AdaptersUnderTest, **fields: Any) -> Chang
         expires_at=NOW + timedelta(days=36500),
         **fields,
     )
-    request = replace(draft, meta=Meta(next(list_valid_names_for_change_request(draft))))
+    request = replace(draft, meta=Meta(next(list_request_names(draft))))
     assert await site.requests.create(request, timeout=5)
     return request
 
@@ -250,11 +250,11 @@ class AdapterContractTests:
         second = replace(
             second,
             statement=render_text_to_sign(second),
-            meta=Meta(next(list_valid_names_for_change_request(second))),
+            meta=Meta(next(list_request_names(second))),
         )
         assert await site.requests.create(second, timeout=5)
         await site.sign(second.meta.name)
-        act = compute_requested_change_digest(first)
+        act = compute_act_digest(first)
         snapshot = await site.wait_for_snapshot(
             lambda seen: (
                 len(seen.rounds.get(act, ())) == 2
@@ -281,7 +281,7 @@ class AdapterContractTests:
         assert missing not in look.snapshot.requests
         assert [
             is_same_request(each, request)
-            for each in look.snapshot.rounds[compute_requested_change_digest(request)]
+            for each in look.snapshot.rounds[compute_act_digest(request)]
         ] == [True]
         assert len(look.snapshot.approvals[request.meta.name]) == 1
         assert tuple(look.snapshot.approvals.get(missing, ())) == ()
@@ -325,7 +325,7 @@ class AdapterContractTests:
         snapshot = (await site.live.read_live(LiveReadQuery(all_requests=True), timeout=5)).snapshot
         for request in requests:
             assert is_same_request(snapshot.requests[request.meta.name], request)
-            assert len(snapshot.rounds[compute_requested_change_digest(request)]) == 1
+            assert len(snapshot.rounds[compute_act_digest(request)]) == 1
         assert len(snapshot.approvals[requests[1].meta.name]) == 1
 
     async def test_live_read_counts_what_a_deletion_would_destroy(

@@ -32,7 +32,7 @@ from countersign.decision.queues import RequestQueues
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.signatures.ssh_signature import APPROVE, REJECT
-from countersign.signatures.statement import compute_requested_change_digest, render_text_to_sign
+from countersign.signatures.statement import compute_act_digest, render_text_to_sign
 from tests.support.signing import Key, SoftwareKey
 
 NOW = datetime(2026, 11, 22, 12, 0, 0, tzinfo=UTC)
@@ -188,7 +188,7 @@ def build_snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
         kinds[ProtectedEnvironment] = {"default": build_environment()}
     rounds: dict[str, list[ChangeRequest]] = {}
     for request in kinds[ChangeRequest].values():
-        rounds.setdefault(compute_requested_change_digest(request), []).append(request)
+        rounds.setdefault(compute_act_digest(request), []).append(request)
     signed: dict[str, list[Approval]] = {}
     for each in kinds[Approval].values():
         signed.setdefault(each.change_request, []).append(each)

@@ -10,7 +10,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from countersign.api.types import ChangeRequest, Meta, Target
 from countersign.api.v1alpha1 import parse_approval, parse_reviewer, render_change_request
 from countersign.cli.kubectl import KubectlError
-from countersign.decision.quorum import evaluate_change_request, validate_new_approval
+from countersign.decision.new_approval import validate_new_approval
+from countersign.decision.quorum import evaluate_change_request
 from countersign.decision.request import UserInfo
 from countersign.decision.votes import ApprovalRefused
 from countersign.kube.document import Json, JsonObject, get_mapping

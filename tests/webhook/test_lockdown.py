@@ -20,7 +20,7 @@ def test_lockdown_denies_an_agents_approved_deletion(story):
         "Locked",
         INCIDENT,
     )
-    assert answer.chain["agents"] == ["kiro"]
+    assert answer.log_fields["agents"] == ["kiro"]
 
 
 def test_lockdown_denies_an_agent_the_deletion_of_objects_that_it_created(story):

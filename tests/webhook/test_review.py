@@ -43,8 +43,8 @@ def test_approved_deletion_is_allowed_every_time_the_api_server_asks(story):
         assert (answer.allowed, answer.reason) == (True, Reason.APPROVED)
         assert answer.warnings == (), "kubectl's --warnings-as-errors would fail"
         assert answer.audit["reviewers"] == "bob"
-        assert answer.chain["changeRequest"] == request
-        assert answer.chain["approvals"]
+        assert answer.log_fields["changeRequest"] == request
+        assert answer.log_fields["approvals"]
     assert len(story.world.list_change_requests()) == 1
 
 

@@ -138,7 +138,7 @@ def test_unrecognised_requests_are_denied_as_unknown(story):
     for asked in (connect, nameless):
         answer = story.main.ask(asked)
         assert (answer.allowed, answer.reason) == (False, Reason.UNKNOWN)
-        assert (answer.audit["decision"], answer.chain["agents"]) == ("refuse", ["kiro"]), (
+        assert (answer.audit["decision"], answer.log_fields["agents"]) == ("refuse", ["kiro"]), (
             "the record says who it was all the same"
         )
 
@@ -184,7 +184,7 @@ def test_undecidable_request_is_logged_with_its_requester(story):
         f"countersign: {answer.message}",
         "countersign: recognised as agent kiro, run by alice",
     )
-    assert answer.chain["agents"] == ["kiro"]
+    assert answer.log_fields["agents"] == ["kiro"]
 
 
 def test_unsynced_replica_still_sets_minimal_audit_annotations(story):
@@ -204,7 +204,11 @@ def test_denied_approval_is_logged_with_its_submitter_and_the_reason(story):
         "kiro",
         "ByAnAgent",
     )
-    assert (answer.chain["changeRequest"], answer.chain["fault"], answer.chain["agents"]) == (
+    assert (
+        answer.log_fields["changeRequest"],
+        answer.log_fields["fault"],
+        answer.log_fields["agents"],
+    ) == (
         request,
         "ByAnAgent",
         ["kiro"],
@@ -214,7 +218,7 @@ def test_denied_approval_is_logged_with_its_submitter_and_the_reason(story):
 def test_invalid_custom_resource_is_logged_with_its_requester(story):
     answer = story.write("reviewers", "dan", {"usernames": []}, by=ADMIN)
     assert answer.reason is Reason.INVALID
-    assert (answer.audit["decision"], answer.audit["reason"], answer.chain["kind"]) == (
+    assert (answer.audit["decision"], answer.audit["reason"], answer.log_fields["kind"]) == (
         "refuse",
         "Invalid",
         "Human",

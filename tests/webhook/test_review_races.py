@@ -11,7 +11,7 @@ import pytest
 from countersign.api.v1alpha1 import render_change_request
 from countersign.decision.response import Reason
 from countersign.signatures.statement import (
-    list_valid_names_for_change_request,
+    list_request_names,
     render_text_to_sign,
 )
 from tests.support.objects import HOUR, MINUTE, build_user_info, get_software_key
@@ -213,7 +213,7 @@ def occupy_request_names(story, digits):
     probe = WebhookScenario()
     probe.delete()
     (request,) = probe.world.list_change_requests()
-    held = list(list_valid_names_for_change_request(request))[:digits]
+    held = list(list_request_names(request))[:digits]
     other = replace(request, requester=replace(request.requester, key="another"))
     other = replace(other, statement=render_text_to_sign(other))
     for name in held:
@@ -240,7 +240,7 @@ def test_stale_replica_finds_a_newer_change_request_under_a_longer_name(story, b
     behind.state.freeze()
     (request,) = story.world.list_change_requests()
     other = replace(request, requester=replace(request.requester, key="another"))
-    second = next(list_valid_names_for_change_request(replace(request, round=2)))
+    second = next(list_request_names(replace(request, round=2)))
     story.world.create(
         "changerequests",
         second,

@@ -33,7 +33,7 @@ from countersign.kube.api import (
 )
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.signatures.statement import compute_requested_change_digest
+from countersign.signatures.statement import compute_act_digest
 
 # List at most twice as many Approvals as the webhook accepts for one change request.
 _MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
@@ -266,7 +266,7 @@ class ApiLiveReader(ApiTargetReader):
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}
         for request in by_name.values():
-            rounds.setdefault(compute_requested_change_digest(request), []).append(request)
+            rounds.setdefault(compute_act_digest(request), []).append(request)
         signed: dict[str, list[Approval]] = {}
         for approval in approvals:
             signed.setdefault(approval.change_request, []).append(approval)
@@ -328,11 +328,11 @@ def _merge_live_requests(
     merged = {name: request for name, request in cached_state.requests.items() if name not in asked}
     merged.update({request.meta.name: request for request in requests if request is not None})
     touched = {
-        compute_requested_change_digest(cached_state.requests[name])
+        compute_act_digest(cached_state.requests[name])
         for name in asked
         if name in cached_state.requests
     }
-    touched |= {compute_requested_change_digest(merged[name]) for name in asked if name in merged}
+    touched |= {compute_act_digest(merged[name]) for name in asked if name in merged}
     rounds = dict(cached_state.rounds)
     for digest in touched:
         rounds[digest] = tuple(
@@ -342,7 +342,7 @@ def _merge_live_requests(
         ) + tuple(
             merged[name]
             for name in asked
-            if name in merged and compute_requested_change_digest(merged[name]) == digest
+            if name in merged and compute_act_digest(merged[name]) == digest
         )
     return {
         "requests": merged,

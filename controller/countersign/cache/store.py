@@ -29,7 +29,7 @@ from countersign.decision.queues import RequestQueues
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.signatures.statement import compute_requested_change_digest, render_text_to_sign
+from countersign.signatures.statement import compute_act_digest, render_text_to_sign
 
 T = TypeVar("T")
 
@@ -116,7 +116,7 @@ class ClusterCache:
                 approvals=self._approvals,
                 queues=self._queues,
                 namespaces=self._objects["namespaces"],
-                page=self._page,
+                web_ui=self._page,
             )
         return self._snapshot
 
@@ -137,7 +137,7 @@ class ClusterCache:
                 }
             case ChangeRequest():
                 parsed = _reduce_change_request_memory(parsed)
-                digest = compute_requested_change_digest(parsed)
+                digest = compute_act_digest(parsed)
                 self._rounds[digest] = (*self._rounds.get(digest, ()), parsed)
                 self._queues.add(parsed)
             case Approval():
@@ -164,7 +164,7 @@ class ClusterCache:
         self._unreadable[plural].discard(name)
         match self._objects[plural].pop(name, None):
             case ChangeRequest() as request:
-                _remove_from_index(self._rounds, compute_requested_change_digest(request), name)
+                _remove_from_index(self._rounds, compute_act_digest(request), name)
                 self._queues.remove(request)
             case Approval() as approval:
                 _remove_from_index(self._approvals, approval.change_request, name)

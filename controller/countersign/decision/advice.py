@@ -59,14 +59,12 @@ class DenialAdvice:
 NO_ADVICE: Final = DenialAdvice()
 
 
-def build_advice_for_denial_message(
-    request: Request, pending_request: ChangeRequest, decision_inputs: DecisionFacts
+def build_advice(
+    request: Request, pending_request: ChangeRequest, facts: DecisionFacts
 ) -> DenialAdvice:
-    change = decision_inputs.change
+    change = facts.change
     by_touch = change.target.group != GROUP and all(
-        each.people_confirm
-        for each in decision_inputs.applicable.environments
-        if each.mode is Mode.ENFORCE
+        each.people_confirm for each in facts.applicable.environments if each.mode is Mode.ENFORCE
     )
     if not isinstance(change, Deletion):
         return DenialAdvice(can_confirm=by_touch)
@@ -78,26 +76,24 @@ def build_advice_for_denial_message(
         if deletes and _LAST_APPLIED_ANNOTATION in change.annotations
         else ""
     )
-    earlier = _find_requests_from_same_command(pending_request, decision_inputs)
+    earlier = _find_requests_from_same_command(pending_request, facts)
     # If one command deletes several workloads, suggest updating in place only for the first.
     is_first_workload = change.kind in _WORKLOADS and not any(
         each.target.kind in _WORKLOADS for each in earlier
     )
     return DenialAdvice(
         bool(earlier),
-        (_explain_why_requester_is_not_creator(change, decision_inputs), job),
+        (_explain_why_requester_is_not_creator(change, facts), job),
         build_helm_warnings(change) if deletes else (),
         by_touch,
         in_place=deletes and is_first_workload,
     )
 
 
-def _explain_why_requester_is_not_creator(
-    deletion: Deletion, decision_inputs: DecisionFacts
-) -> str:
+def _explain_why_requester_is_not_creator(deletion: Deletion, facts: DecisionFacts) -> str:
     """Says why the target is not the requester's own work, as far as its creators are recorded."""
     own, notes = (
-        list_creator_names(decision_inputs.who, decision_inputs.user.username),
+        list_creator_names(facts.who, facts.user.username),
         deletion.annotations,
     )
     noted = ""
@@ -106,7 +102,7 @@ def _explain_why_requester_is_not_creator(
     by = notes.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else noted
     if by not in own:
         return f"It was created by {by.removeprefix(PERSON_PREFIX)}." if by else ""
-    losses = decision_inputs.losses.get(deletion.target)
+    losses = facts.losses.get(deletion.target)
     for other, name in losses.examples if losses and deletion.kind != PVCS else ():
         if other == NEVER_OWN:
             return f'"{name}" is deleted with it, and that always requires approval.'
@@ -116,25 +112,25 @@ def _explain_why_requester_is_not_creator(
 
 
 def _find_requests_from_same_command(
-    pending_request: ChangeRequest, decision_inputs: DecisionFacts
+    pending_request: ChangeRequest, facts: DecisionFacts
 ) -> list[ChangeRequest]:
     """The change requests that the same command has probably just caused for other objects."""
     if not pending_request.target.namespace:
         return []
     return [
         each
-        for each in decision_inputs.snapshot.queues.list_unexpired(
-            build_requester_queue_key(decision_inputs.who.key), decision_inputs.now
+        for each in facts.snapshot.queues.list_unexpired(
+            build_requester_queue_key(facts.who.key), facts.now
         )
         if (each.requester.username, each.target.namespace, each.operation)
         == (
-            decision_inputs.who.username,
+            facts.who.username,
             pending_request.target.namespace,
             pending_request.operation,
         )
         and each.target.uid != pending_request.target.uid
         and each.meta.created is not None
-        and decision_inputs.now - each.meta.created <= _SAME_COMMAND_WINDOW
+        and facts.now - each.meta.created <= _SAME_COMMAND_WINDOW
     ]
 
 

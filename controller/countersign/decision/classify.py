@@ -52,7 +52,7 @@ class Deletion:
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     protecting_namespace: str
-    stop: Change | None = None
+    scale_to_zero: Change | None = None
     """Set if the request only scales to zero.
 
     The same environments apply, but the approval does not cover a deletion

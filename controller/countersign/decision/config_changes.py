@@ -52,9 +52,9 @@ def find_approval_needed_for_config_change(
     change: ConfigResourceWrite,
     old: ConfigResource | None,
     new: ConfigResource | None,
-    actor: Actor,
+    who: Actor,
     user: UserInfo,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
 ) -> ConfigApprovalRequirement:
     """The approval that a change to one of our custom resources requires; `old` and `new` are the
@@ -63,7 +63,7 @@ def find_approval_needed_for_config_change(
     match old, new:
         case (ProtectedEnvironment() as before, None) if change.kind == ENVIRONMENTS:
             return ConfigApprovalRequirement(
-                select_applicable_environments((before,), actor, user),
+                select_applicable_environments((before,), who, user),
                 ("an environment is deleted",),
             )
         case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if (
@@ -76,22 +76,22 @@ def find_approval_needed_for_config_change(
                 # begins.
                 return ConfigApprovalRequirement(
                     ApplicableEnvironments(
-                        _force_enforce_mode(_list_all_environments(cluster_state)), ()
+                        _force_enforce_mode(_list_all_environments(snapshot)), ()
                     ),
                     weaker,
                 )
             if not weaker:
                 return _NO_APPROVAL_NEEDED
             applicable = select_applicable_environments(
-                _list_all_environments(cluster_state)
+                _list_all_environments(snapshot)
                 if _adds_exception_to_default_environment(before, after)
                 else (before,),
-                actor,
+                who,
                 user,
             )
             if not applicable.environments:
                 others = weakening.find_namespaces_covered_elsewhere(
-                    before, after, cluster_state.environments.values(), cluster_state.namespaces
+                    before, after, snapshot.environments.values(), snapshot.namespaces
                 )
                 weaker = weakening.list_changes_weakening_environment(before, after, others)
             return ConfigApprovalRequirement(applicable, weaker)
@@ -100,21 +100,19 @@ def find_approval_needed_for_config_change(
             and _adds_exception_to_default_environment(None, after)
         ):
             return ConfigApprovalRequirement(
-                select_applicable_environments(_list_all_environments(cluster_state), actor, user),
+                select_applicable_environments(_list_all_environments(snapshot), who, user),
                 ("more identities may register Reviewers without approval",),
             )
         case (AgentIdentity(), None) if change.kind == IDENTITIES:
             return ConfigApprovalRequirement(
-                select_applicable_environments(_list_all_environments(cluster_state), actor, user),
+                select_applicable_environments(_list_all_environments(snapshot), who, user),
                 ("an agent is unregistered",),
             )
         case (AgentIdentity() as before, AgentIdentity() as after) if change.kind == IDENTITIES:
             weaker = weakening.list_changes_weakening_agent_identity(before, after)
             return (
                 ConfigApprovalRequirement(
-                    select_applicable_environments(
-                        _list_all_environments(cluster_state), actor, user
-                    ),
+                    select_applicable_environments(_list_all_environments(snapshot), who, user),
                     weaker,
                 )
                 if weaker
@@ -122,7 +120,7 @@ def find_approval_needed_for_config_change(
             )
         case (Reviewer() | None as before, Reviewer() as after) if change.kind == REVIEWERS:
             return _find_approval_needed_for_reviewer_change(
-                before, after, actor, user, cluster_state, now
+                before, after, who, user, snapshot, now
             )
         case (Reviewer(), None) if (
             change.kind == REVIEWERS and change.operation is Operation.DELETE
@@ -136,11 +134,11 @@ def find_approval_needed_for_config_change(
             return ConfigApprovalRequirement(ApplicableEnvironments((), ()), unapprovable=True)
 
 
-def _list_all_environments(cluster_state: Snapshot) -> Environments:
+def _list_all_environments(snapshot: Snapshot) -> Environments:
     """Changes that belong to no single environment must satisfy all environments, and so the
     strictest one.
     """
-    return tuple(cluster_state.environments.values())
+    return tuple(snapshot.environments.values())
 
 
 def _force_enforce_mode(environments: Environments) -> Environments:
@@ -260,9 +258,9 @@ def _format_prefixed_list(prefix: str, items: Iterable[str]) -> str:
 def _find_approval_needed_for_reviewer_change(
     old_reviewer: Reviewer | None,
     new_reviewer: Reviewer,
-    actor: Actor,
+    who: Actor,
     user: UserInfo,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
 ) -> ConfigApprovalRequirement:
     """The approval that a change to a Reviewer requires.
@@ -273,10 +271,10 @@ def _find_approval_needed_for_reviewer_change(
     weaker = weakening.list_changes_widening_who_can_approve(old_reviewer, new_reviewer)
     confirming = weakening.adds_self_confirmation_keys(old_reviewer, new_reviewer)
     unbarred = weakening.list_sponsorships_lost_by_reviewer_change(
-        old_reviewer, new_reviewer, cluster_state.identities.values()
+        old_reviewer, new_reviewer, snapshot.identities.values()
     )
     freeing = (
-        select_applicable_environments(_list_all_environments(cluster_state), actor, user)
+        select_applicable_environments(_list_all_environments(snapshot), who, user)
         if unbarred
         else ApplicableEnvironments((), ())
     )
@@ -285,20 +283,18 @@ def _find_approval_needed_for_reviewer_change(
         # when adding reviewers needs none, because an agent with a person's credentials could
         # create such a key.
         weaker = (*weaker, "somebody confirms their own changes with a new key")
-    elif not weaker or not do_new_reviewers_need_approval(cluster_state, now):
+    elif not weaker or not do_new_reviewers_need_approval(snapshot, now):
         return ConfigApprovalRequirement(freeing, unbarred) if unbarred else _NO_APPROVAL_NEEDED
-    default, weaker = cluster_state.default_environment, (*weaker, *unbarred)
+    default, weaker = snapshot.default_environment, (*weaker, *unbarred)
     if default is None:
         return ConfigApprovalRequirement(ApplicableEnvironments((), ()), weaker, unapprovable=True)
-    if not isinstance(actor, Agent) and any(
+    if not isinstance(who, Agent) and any(
         subject_matches_user_exactly(subject, user) for subject in default.exceptions
     ):
         return ConfigApprovalRequirement(
             ApplicableEnvironments(freeing.environments, (default,)), weaker
         )
-    signing = find_reviewer_environments(
-        new_reviewer, cluster_state, for_self_confirmation=confirming
-    )
+    signing = find_reviewer_environments(new_reviewer, snapshot, for_self_confirmation=confirming)
     further = tuple(each for each in freeing.environments if each not in signing)
     # A new self-confirmation key needs approval even in Audit mode, because it outlasts that mode
     if confirming:

@@ -61,7 +61,7 @@ _NOBODY: Final = People()
 
 def validate_agent_identity(
     new_identity: AgentIdentity,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     *,
     our_namespace: str,
     by: UserInfo,
@@ -69,7 +69,7 @@ def validate_agent_identity(
 ) -> ValidationFindings:
     """`by` is the user who writes the AgentIdentity."""
     errors = [
-        *_validate_subjects(new_identity, cluster_state, our_namespace),
+        *_validate_subjects(new_identity, snapshot, our_namespace),
         *_reject_identity_matching_its_author(new_identity, by),
         *find_lockouts(new_identity, bound, by),
         *_find_invisible_character_errors(_list_subject_and_sponsor_names(new_identity)),
@@ -78,15 +78,15 @@ def validate_agent_identity(
         errors.append(
             "Name at least one sponsor: the human who runs this agent (spec.sponsors, or sponsorFrom: Username)."
         )
-    people = cluster_state.reviewers.values()
-    known = set(cluster_state.reviewers).union(*(reviewer.known_as for reviewer in people))
+    people = snapshot.reviewers.values()
+    known = set(snapshot.reviewers).union(*(reviewer.known_as for reviewer in people))
     warnings = [
         f"The sponsor {sponsor!r} is not a registered Reviewer. If this person is a Reviewer under another username, they could approve their own agent's requests: add this username to that Reviewer. A sponsor is a person who runs the agent."
         for sponsor in new_identity.sponsors
         if casefold_username(sponsor) not in known
     ]
     written = {
-        *cluster_state.reviewers,
+        *snapshot.reviewers,
         *(username for reviewer in people for username in reviewer.usernames),
     }
     warnings.extend(
@@ -99,29 +99,27 @@ def validate_agent_identity(
         for subject in new_identity.subjects
         if subject.kind is SubjectKind.USER and not subject.name.isascii()
     )
-    if nobody := _warn_if_all_reviewers_are_sponsors(new_identity, cluster_state):
+    if nobody := _warn_if_all_reviewers_are_sponsors(new_identity, snapshot):
         warnings.append(nobody)
     return ValidationFindings(tuple(errors), tuple(warnings))
 
 
 def validate_reviewer(
-    new_reviewer: Reviewer, cluster_state: Snapshot, now: datetime
+    new_reviewer: Reviewer, snapshot: Snapshot, now: datetime
 ) -> ValidationFindings:
     others = [
-        reviewer
-        for name, reviewer in cluster_state.reviewers.items()
-        if name != new_reviewer.meta.name
+        reviewer for name, reviewer in snapshot.reviewers.items() if name != new_reviewer.meta.name
     ]
     errors = [
-        *_validate_usernames(new_reviewer, others, cluster_state),
-        *_validate_keys(new_reviewer, others, cluster_state.page, now),
-        *_validate_self_confirmation_keys(new_reviewer, others, cluster_state.page, now),
+        *_validate_usernames(new_reviewer, others, snapshot),
+        *_validate_keys(new_reviewer, others, snapshot.web_ui, now),
+        *_validate_self_confirmation_keys(new_reviewer, others, snapshot.web_ui, now),
         *_find_invisible_character_errors(new_reviewer.usernames),
     ]
     elsewhere = [username for other in others for username in other.usernames]
     elsewhere += [
         name
-        for identity in cluster_state.identities.values()
+        for identity in snapshot.identities.values()
         for name in _list_subject_and_sponsor_names(identity)
     ]
     warnings = [
@@ -137,19 +135,19 @@ def validate_reviewer(
 
 def validate_environment(
     new_environment: ProtectedEnvironment,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     *,
     new_reviewers_need_approval: bool,
     now: datetime,
 ) -> ValidationFindings:
     errors: list[str] = []
     warnings: list[str] = []
-    people = list_available_approvers(new_environment, cluster_state, now)
+    people = list_available_approvers(new_environment, snapshot, now)
     if new_environment.approvals.required >= len(people):
         # If every Reviewer has to approve, nobody could ever register another Reviewer, because
         # whoever requests that cannot approve their own request.
         is_stuck = new_environment.approvals.required > len(people) or len(people) == len(
-            cluster_state.reviewers
+            snapshot.reviewers
         )
         who = "hardware key" if new_environment.approvals.hardware_keys_only else "Reviewer"
         (errors if new_reviewers_need_approval and is_stuck else warnings).append(
@@ -159,7 +157,7 @@ def validate_environment(
     errors.extend(
         f"spec.except names {format_subject(exception)}, which is an agent. Agents cannot be exempted. Remove it from the list."
         for exception in new_environment.exceptions
-        for identity in cluster_state.identities.values()
+        for identity in snapshot.identities.values()
         if any(_exception_overlaps_subject(exception, subject) for subject in identity.subjects)
     )
     errors.extend(
@@ -172,10 +170,10 @@ def validate_environment(
     errors.extend(_validate_selector(new_environment.selector))
     if (
         new_environment.meta.name == DEFAULT_ENVIRONMENT
-        and cluster_state.default_environment is None
+        and snapshot.default_environment is None
         and new_environment.registration is not Registration.CLOSED
     ):
-        errors.extend(_reject_reopening_unapproved_reviewer_signup(cluster_state))
+        errors.extend(_reject_reopening_unapproved_reviewer_signup(snapshot))
     errors.extend(
         f"spec.resources names {kind}, which is already protected. Remove it from the list."
         for kind in new_environment.resources
@@ -191,7 +189,7 @@ def validate_environment(
 
 
 def list_available_approvers(
-    environment: ProtectedEnvironment, cluster_state: Snapshot, now: datetime
+    environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime
 ) -> tuple[str, ...]:
     """The reviewers who could approve for an environment, regardless of the requester.
 
@@ -199,7 +197,7 @@ def list_available_approvers(
     """
     able: list[str] = []
     known_as: set[str] = set()
-    for name, reviewer in sorted(cluster_state.reviewers.items()):
+    for name, reviewer in sorted(snapshot.reviewers.items()):
         is_able = _is_in_approving_team(reviewer, environment) and any(
             _is_key_usable(key, environment, now) for key in _parse_valid_keys(reviewer.keys)
         )
@@ -264,7 +262,7 @@ def _is_in_approving_team(reviewer: Reviewer, environment: ProtectedEnvironment)
 
 
 def _validate_subjects(
-    identity: AgentIdentity, cluster_state: Snapshot, our_namespace: str
+    identity: AgentIdentity, snapshot: Snapshot, our_namespace: str
 ) -> Iterator[str]:
     if not identity.subjects:
         yield "spec.subjects is empty. Add the agent's ServiceAccount, user or group."
@@ -281,7 +279,7 @@ def _validate_subjects(
         if _matches_countersign_service_account(subject, our_namespace):
             yield f"{named} is Countersign's own ServiceAccount, which cannot be an agent. Remove it from spec.subjects."
         if not identity.sponsor_from_username and (
-            person := _find_reviewer_matching_subject(subject, cluster_state)
+            person := _find_reviewer_matching_subject(subject, snapshot)
         ):
             yield (
                 f"{named} is also the Reviewer {person}. Add `groups` or `extra` that only the agent's credentials have, "
@@ -300,8 +298,8 @@ def _reject_identity_matching_its_author(
             yield f"{format_subject(subject)} matches you ({requester.username}): you would become an agent, and could not undo that. Make the subject narrower, or let somebody else write it."
 
 
-def _warn_if_all_reviewers_are_sponsors(identity: AgentIdentity, cluster_state: Snapshot) -> str:
-    able = [reviewer for reviewer in cluster_state.reviewers.values() if reviewer.keys]
+def _warn_if_all_reviewers_are_sponsors(identity: AgentIdentity, snapshot: Snapshot) -> str:
+    able = [reviewer for reviewer in snapshot.reviewers.values() if reviewer.keys]
     sponsors = set(map(casefold_username, identity.sponsors))
     if not able or any(
         not {reviewer.meta.name, *reviewer.known_as} & sponsors for reviewer in able
@@ -362,13 +360,13 @@ def _matches_countersign_service_account(subject: Subject, our_namespace: str) -
             return False
 
 
-def _find_reviewer_matching_subject(subject: Subject, cluster_state: Snapshot) -> str:
+def _find_reviewer_matching_subject(subject: Subject, snapshot: Snapshot) -> str:
     if subject.kind is not SubjectKind.USER or _has_agent_specific_group_or_extra(subject):
         return ""
     return next(
         (
             name
-            for name, reviewer in cluster_state.reviewers.items()
+            for name, reviewer in snapshot.reviewers.items()
             if any(
                 matches_username_pattern(subject.name, username) for username in reviewer.usernames
             )
@@ -378,7 +376,7 @@ def _find_reviewer_matching_subject(subject: Subject, cluster_state: Snapshot) -
 
 
 def _validate_usernames(
-    new_reviewer: Reviewer, other_reviewers: Iterable[Reviewer], cluster_state: Snapshot
+    new_reviewer: Reviewer, other_reviewers: Iterable[Reviewer], snapshot: Snapshot
 ) -> Iterator[str]:
     taken = {username: other.meta.name for other in other_reviewers for username in other.known_as}
     for username in new_reviewer.usernames:
@@ -386,10 +384,8 @@ def _validate_usernames(
             yield f"The username {username!r} already belongs to the Reviewer {owner} (case is ignored). Remove it from one of the two Reviewers."
         if is_machine_username(username) or is_machine_username(casefold_username(username)):
             yield f"The username {username!r} does not belong to a person. Register the name that `kubectl auth whoami` shows to that person. If people share this name, give each a certificate or single sign-on: {MANUAL}clusters.md#give-each-person-a-username. To register a ServiceAccount as an agent, use `add agent NAME --account NAMESPACE/NAME`."
-        if isinstance(agent := cluster_state.directory.identify_user(UserInfo(username)), Agent):
-            if any(
-                cluster_state.identities[name].sponsor_from_username for name in agent.identities
-            ):
+        if isinstance(agent := snapshot.directory.identify_user(UserInfo(username)), Agent):
+            if any(snapshot.identities[name].sponsor_from_username for name in agent.identities):
                 continue
             yield f"The username {username!r} belongs to an agent ({', '.join(agent.identities)}). Agents cannot be reviewers: use a person's username."
 
@@ -465,9 +461,9 @@ def _validate_selector(selector: Selector) -> Iterator[str]:
             yield f"The selector uses {key!r}, a label that Countersign writes itself. Select by a label of your own."
 
 
-def _reject_reopening_unapproved_reviewer_signup(cluster_state: Snapshot) -> Iterator[str]:
+def _reject_reopening_unapproved_reviewer_signup(snapshot: Snapshot) -> Iterator[str]:
     """Registration closes permanently, so deleting and recreating `default` must not reopen it."""
-    if cluster_state.reviewers or cluster_state.requests:
+    if snapshot.reviewers or snapshot.requests:
         yield "This would let people register Reviewers without approval again, because registration counts as closed while the ProtectedEnvironment `default` is missing. Create it with spec.registration: Closed."
 
 

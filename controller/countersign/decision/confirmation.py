@@ -24,17 +24,17 @@ from countersign.decision.votes import (
     ApprovalFault,
     ApprovalRefused,
     Vote,
-    rebuild_request_text_to_verify,
+    rebuild_statement,
     try_parse_public_key,
     verify_approval_signature,
 )
 from countersign.signatures.statement import format_timestamp
 
 
-def find_reviewer_who_may_self_confirm(
+def find_confirmer_of_request(
     request: ChangeRequest,
     environments: Iterable[ProtectedEnvironment],
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
     who: Actor | None = None,
 ) -> Reviewer | None:
@@ -43,19 +43,17 @@ def find_reviewer_who_may_self_confirm(
 
     `actor` is the user who sends the admission request now, or None if that is unknown.
     """
-    asker = who or cluster_state.directory.identify_username(request.requester.username)
+    asker = who or snapshot.directory.identify_username(request.requester.username)
     if request.requester.agents or asker.username != request.requester.username:
         return None
-    return find_reviewer_if_actor_may_self_confirm(
-        asker, request.target, environments, cluster_state, now
-    )
+    return find_confirmer(asker, request.target, environments, snapshot, now)
 
 
-def find_reviewer_if_actor_may_self_confirm(
-    actor: Actor,
+def find_confirmer(
+    who: Actor,
     target: Target,
     environments: Iterable[ProtectedEnvironment],
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
 ) -> Reviewer | None:
     """The requester's Reviewer, if their own confirmation would currently allow a change to this
@@ -63,18 +61,18 @@ def find_reviewer_if_actor_may_self_confirm(
     """
     applicable = tuple(environments)
     if (
-        not isinstance(actor, Human)
+        not isinstance(who, Human)
         or target.group == GROUP
         or not applicable
         or not all(each.people_confirm for each in applicable)
     ):
         return None
-    reviewer = cluster_state.reviewers.get(actor.reviewer)
+    reviewer = snapshot.reviewers.get(who.reviewer)
     return (
         reviewer
         if reviewer is not None
         and any(
-            _is_valid_self_confirmation_key(key, applicable, cluster_state, now)
+            _is_valid_self_confirmation_key(key, applicable, snapshot, now)
             for key in reviewer.confirming_keys
         )
         else None
@@ -84,7 +82,7 @@ def find_reviewer_if_actor_may_self_confirm(
 def _is_valid_self_confirmation_key(
     key: ReviewerKey,
     environments: Iterable[ProtectedEnvironment],
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
 ) -> bool:
     """Whether the key has not expired, is accepted by these environments and, if it is a passkey,
@@ -94,7 +92,7 @@ def _is_valid_self_confirmation_key(
     if (
         public is None
         or (key.not_after is not None and now >= key.not_after)
-        or check_passkey_host(public, cluster_state.page)
+        or check_passkey_host(public, snapshot.web_ui)
     ):
         return False
     return is_key_type_accepted(environments, is_hardware_key=public.hardware)
@@ -113,14 +111,14 @@ def find_valid_self_confirmation(
     request: ChangeRequest,
     reviewer: Reviewer | None,
     environments: Iterable[ProtectedEnvironment],
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
 ) -> Vote | None:
     """The earliest valid confirmation, or None."""
     if reviewer is None:
         return None
     votes, applicable = [], tuple(environments)
-    for approval in cluster_state.approvals.get(request.meta.name, ()):
+    for approval in snapshot.approvals.get(request.meta.name, ()):
         created = approval.meta.created
         if (
             approval.verdict is not ReviewerVerdict.CONFIRM
@@ -132,9 +130,9 @@ def find_valid_self_confirmation(
             key, public = verify_approval_signature(
                 approval,
                 reviewer,
-                rebuild_request_text_to_verify(request, cluster_state),
+                rebuild_statement(request, snapshot),
                 now,
-                cluster_state.page,
+                snapshot.web_ui,
             )
         except ApprovalRefused:
             continue

@@ -40,8 +40,8 @@ class ApplicableEnvironments:
 
 def find_environments_for_deletion(
     deletion: Deletion,
-    cluster_state: Snapshot,
-    actor: Actor,
+    snapshot: Snapshot,
+    who: Actor,
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
 ) -> Environments:
@@ -51,12 +51,12 @@ def find_environments_for_deletion(
 
     `losses` are the target's, or None if they were not counted.
     """
-    everything, kind = cluster_state.environments.values(), deletion.kind
+    everything, kind = snapshot.environments.values(), deletion.kind
     if kind == NAMESPACES:
-        return cluster_state.covering.find_for_namespace(deletion.target.name, deletion.labels)
+        return snapshot.covering.find_for_namespace(deletion.target.name, deletion.labels)
     if (
         str(kind) == "configmaps"
-        and isinstance(actor, Human)
+        and isinstance(who, Human)
         and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY))
     ):
         # This ConfigMap stores data for `undo`, and the `discard` command deletes it. Its
@@ -68,17 +68,17 @@ def find_environments_for_deletion(
                 for e in everything
                 if e.meta.name in retaining_environments or kind in e.resources
             ),
-            cluster_state,
+            snapshot,
         )
     takes_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
     kinds = {kind, *(each.kind for each in (losses.workloads if losses else ()))}
     runs = not kinds.isdisjoint(RUNNING_KINDS) or (
-        kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(actor, Agent)
+        kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(who, Agent)
     )
 
     def protects_kind(environment: ProtectedEnvironment) -> bool:
         return not kinds.isdisjoint(environment.resources) or (
-            runs and are_workloads_protected(environment, actor, profile)
+            runs and are_workloads_protected(environment, who, profile)
         )
 
     def applies_to_deletion(environment: ProtectedEnvironment) -> bool:
@@ -88,7 +88,7 @@ def find_environments_for_deletion(
         return tuple(
             filter(
                 applies_to_deletion,
-                _find_namespace_environments(deletion.protecting_namespace, cluster_state),
+                _find_namespace_environments(deletion.protecting_namespace, snapshot),
             )
         )
     if kind == CRDS:
@@ -97,12 +97,12 @@ def find_environments_for_deletion(
             for e in everything
             if any(str(each) == deletion.target.name for each in (*DATA_KINDS, *e.resources))
         )
-        return _add_default_environment(tuple(defining), cluster_state)
+        return _add_default_environment(tuple(defining), snapshot)
     if takes_data:
         named = {deletion.protecting_namespace, *(losses.namespaces if losses else ())}
         affected = [
             each
-            for each in cluster_state.namespaces.values()
+            for each in snapshot.namespaces.values()
             if each.meta.name in named or deletion.target.uid in each.owners
         ]
         touched = (
@@ -111,55 +111,49 @@ def find_environments_for_deletion(
             if protects_kind(e)
             or any(e.covers_namespace(each.meta.name, each.labels) for each in affected)
         )
-        return _add_default_environment(tuple(touched), cluster_state)
+        return _add_default_environment(tuple(touched), snapshot)
     return tuple(filter(applies_to_deletion, everything))
 
 
 def find_environments_exited_by_label_change(
-    namespace_label_change: NamespaceRelabel, cluster_state: Snapshot
+    namespace_label_change: NamespaceRelabel, snapshot: Snapshot
 ) -> Environments:
     """The environments that a namespace would leave because of its new labels (invariant 10)."""
     name = namespace_label_change.target.name
     return tuple(
         e
-        for e in cluster_state.covering.find_for_namespace(name, namespace_label_change.before)
+        for e in snapshot.covering.find_for_namespace(name, namespace_label_change.before)
         if not e.covers_namespace(name, namespace_label_change.after)
     )
 
 
-def find_environments_for_service_account_use(
-    namespace: str, cluster_state: Snapshot
-) -> Environments:
+def find_environments_for_service_account_use(namespace: str, snapshot: Snapshot) -> Environments:
     """The environments whose reviewers approve the use of a ServiceAccount: those of its namespace,
     else `default`, else all that enforce.
 
     Those that list a cloud account in the namespace are added.
     """
-    everything = tuple(cluster_state.environments.values())
+    everything = tuple(snapshot.environments.values())
     choices = (
-        _find_namespace_environments(namespace, cluster_state),
-        _add_default_environment((), cluster_state),
+        _find_namespace_environments(namespace, snapshot),
+        _add_default_environment((), snapshot),
     )
     found = next(
         (each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything
     )
     return (
         *found,
-        *(
-            e
-            for e in find_environments_with_cloud_account(namespace, cluster_state)
-            if e not in found
-        ),
+        *(e for e in find_environments_with_cloud_account(namespace, snapshot) if e not in found),
     )
 
 
 def find_environments_with_cloud_account(
-    namespace: str, cluster_state: Snapshot, name: str = ""
+    namespace: str, snapshot: Snapshot, name: str = ""
 ) -> Environments:
     """The environments that require approval for this cloud account or, without a name, for any
     cloud account in the namespace.
     """
-    with_any = (e for e in cluster_state.environments.values() if e.cloud_accounts)
+    with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
     return tuple(
         e
         for e in with_any
@@ -171,32 +165,32 @@ def find_environments_with_cloud_account(
 
 
 def find_protected_cloud_accounts(
-    namespace: str, account_name: str, cluster_state: Snapshot
+    namespace: str, account_name: str, snapshot: Snapshot
 ) -> list[CloudAccount]:
     """The environments' entries for one cloud account that require approval."""
     return [
         each
-        for e in find_environments_with_cloud_account(namespace, cluster_state)
+        for e in find_environments_with_cloud_account(namespace, snapshot)
         for each in e.protected_cloud_accounts
         if (each.namespace, each.name) == (namespace, account_name)
     ]
 
 
 def select_applicable_environments(
-    environments: Environments, actor: Actor, user: UserInfo
+    environments: Environments, who: Actor, user: UserInfo
 ) -> ApplicableEnvironments:
     """Selects the environments that require approval from this requester, and those that exempt the
     requester.
     """
-    barring = tuple(e for e in environments if does_actor_need_approval(e.protect_from, actor))
-    excepted = tuple(e for e in barring if _is_exempt_from_environment(e, actor, user))
+    barring = tuple(e for e in environments if does_actor_need_approval(e.protect_from, who))
+    excepted = tuple(e for e in barring if _is_exempt_from_environment(e, who, user))
     return ApplicableEnvironments(
         tuple(environment for environment in barring if environment not in excepted), excepted
     )
 
 
-def does_actor_need_approval(protection_level: ProtectFrom, actor: Actor) -> bool:
-    match actor:
+def does_actor_need_approval(protection_level: ProtectFrom, who: Actor) -> bool:
+    match who:
         case Agent():
             return True
         case Human():
@@ -206,14 +200,14 @@ def does_actor_need_approval(protection_level: ProtectFrom, actor: Actor) -> boo
 
 
 def are_workloads_protected(
-    environment: ProtectedEnvironment, actor: Actor, profile: Profile
+    environment: ProtectedEnvironment, who: Actor, profile: Profile
 ) -> bool:
     """Whether this requester needs approval to delete workloads, and the Services and routes that
     expose them.
 
     Machines never do, because they replace these objects routinely.
     """
-    match actor:
+    match who:
         case Agent():
             return environment.protect is Protect.EVERYTHING or profile is Profile.HARDENED
         case Human():
@@ -223,7 +217,7 @@ def are_workloads_protected(
 
 
 def find_reviewer_environments(
-    reviewer: Reviewer, cluster_state: Snapshot, *, for_self_confirmation: bool = False
+    reviewer: Reviewer, snapshot: Snapshot, *, for_self_confirmation: bool = False
 ) -> Environments:
     """The environments for which this Reviewer could approve, always including `default`.
 
@@ -231,30 +225,30 @@ def find_reviewer_environments(
     """
     return tuple(
         e
-        for e in cluster_state.environments.values()
-        if e is cluster_state.default_environment
+        for e in snapshot.environments.values()
+        if e is snapshot.default_environment
         or (for_self_confirmation and e.people_confirm)
         or not e.approvals.teams
         or any(team in e.approvals.teams for team in reviewer.teams)
     )
 
 
-def _find_namespace_environments(namespace: str, cluster_state: Snapshot) -> Environments:
-    known = cluster_state.namespaces.get(namespace)
+def _find_namespace_environments(namespace: str, snapshot: Snapshot) -> Environments:
+    known = snapshot.namespaces.get(namespace)
     if known is None:
         raise UnknownNamespaceError(namespace)
-    return cluster_state.covering.find_for_namespace(namespace, known.labels)
+    return snapshot.covering.find_for_namespace(namespace, known.labels)
 
 
-def _add_default_environment(environments: Environments, cluster_state: Snapshot) -> Environments:
-    default = cluster_state.default_environment
+def _add_default_environment(environments: Environments, snapshot: Snapshot) -> Environments:
+    default = snapshot.default_environment
     return environments if default is None or default in environments else (default, *environments)
 
 
 def _is_exempt_from_environment(
-    environment: ProtectedEnvironment, actor: Actor, user: UserInfo
+    environment: ProtectedEnvironment, who: Actor, user: UserInfo
 ) -> bool:
-    match actor:
+    match who:
         case Agent():
             return False
         case Human() | Machine():

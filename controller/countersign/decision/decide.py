@@ -1,11 +1,12 @@
-"""The admission decision: one pure function of all known facts, which denies by default (invariant
-1).
+"""The admission decision: one pure function of all known facts.
+
+It denies by default (invariant 1).
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Final, TypeAlias
+from typing import Final, assert_never
 
 from countersign.api.protected_kinds import get_losses_known_without_counting
 from countersign.api.types import (
@@ -35,24 +36,36 @@ from countersign.decision.coverage import (
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
 from countersign.decision.identify import Actor, Agent, Human, Machine
-from countersign.decision.own_work import is_recently_created_by_requester, list_creator_names
+from countersign.decision.own_work import is_own_work, list_creator_names
 from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.response import Reason
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import (
+    AllowVerdict,
+    AwaitingApproval,
+    Denial,
+    Forbidden,
+    LockedDown,
+    NeedsChangeRequest,
+    Rejected,
+    Verdict,
+)
 from countersign.signatures.statement import Act
+
+_AGENT_WRITES_CONFIG: Final = "Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments, even with approval. Ask the person you work for to do it."
+
+_DEFAULT_MISSING: Final = (
+    "Registering a Reviewer requires approval, but the ProtectedEnvironment `default`, which says who may approve that, is missing. "
+    "Restore it with `helm upgrade --set default.registration=Closed`, then retry."
+)
+
+_GENERATED_NAME: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
 
 
 @dataclass(frozen=True, slots=True)
 class DecisionFacts:
-    """The inputs of a decision. `losses` are those of the target and of its namespace, if a live
-    read counted them.
-
-    They never come from the cache.
-
-    `namespace` is the target's namespace, if it has one. `created` is the target's
-    creationTimestamp.
-    """
+    """The inputs of a decision."""
 
     who: Actor
     user: UserInfo
@@ -60,14 +73,20 @@ class DecisionFacts:
     snapshot: Snapshot
     now: datetime
     cool_off: timedelta
+    """How long after a rejection the same act cannot be requested again."""
     applicable: ApplicableEnvironments
     namespace: Namespace | None = None
+    """The target's namespace, if it has one."""
     created: datetime | None = None
+    """The target's creationTimestamp."""
     losses: Mapping[Target, Losses] = field(default_factory=dict)
+    """The losses of the target and of its namespace, if a live read has counted them."""
+    unapprovable: bool = False
+    """The change requires the approval of the environment `default`, which is missing."""
 
     @property
-    def change_to_approve(self) -> Act:
-        """The change that reviewers have to approve."""
+    def act(self) -> Act:
+        """What reviewers have to approve."""
         return Act(
             self.snapshot.cluster.uid,
             get_change_operation(self.change),
@@ -78,364 +97,262 @@ class DecisionFacts:
 
     @property
     def scale_to_zero(self) -> Change | None:
-        return self.change.stop if isinstance(self.change, Deletion) else None
+        if isinstance(self.change, Deletion):
+            return self.change.scale_to_zero
+        return None
 
     @property
-    def equivalent_deletion_to_approve(self) -> Act | None:
-        """For a scale to zero: the deletion of the same object, whose approval also covers scaling
-        to zero.
-        """
-        return (
-            replace(self.change_to_approve, operation=Operation.DELETE, change=self.change.change)
-            if self.scale_to_zero
-            else None
-        )
-
-    @property
-    def namespace_deletion_to_approve(self) -> Act | None:
-        """The deletion of the target's namespace by the same requester.
-
-        Its approval also covers the target.
-        """
-        if (
-            self.namespace is None
-            or not isinstance(self.change, Deletion)
-            or not self.change.target.namespace
-        ):
+    def workload_deletion(self) -> Act | None:
+        """For a scale to zero: the deletion of the same workload, whose approval covers it too."""
+        if self.scale_to_zero is None:
             return None
-        namespace = Target(
-            "", "v1", "namespaces", self.namespace.meta.name, uid=self.namespace.meta.uid
-        )
+        return replace(self.act, operation=Operation.DELETE, change=self.change.change)
+
+    @property
+    def namespace_deletion(self) -> Act | None:
+        """For a deletion: the deletion of the target's namespace, whose approval covers it too."""
+        if not isinstance(self.change, Deletion):
+            return None
+        if self.namespace is None or not self.change.target.namespace:
+            return None
+        meta = self.namespace.meta
         return Act(
             self.snapshot.cluster.uid,
             Operation.DELETE,
-            namespace,
+            Target("", "v1", "namespaces", meta.name, uid=meta.uid),
             Change(self.namespace.digest),
             self.who.key,
         )
 
 
 @dataclass(frozen=True, slots=True)
-class AllowVerdict:
-    """Allow the request, if a live read confirms the decision. `request` is the approved change
-    request.
-    """
+class _Round:
+    """The latest change request for an act, and its state now."""
 
-    reason: Reason
-    environments: Environments = ()
-    request: ChangeRequest | None = None
-    standing: RequestState | None = None
+    request: ChangeRequest
+    state: RequestState
 
+    def is_approved_for(self, environments: Environments) -> bool:
+        if self.state.phase is not RequestPhase.USABLE:
+            return False
+        tally = self.state.tally
+        if tally.confirmation is not None:
+            return True
+        satisfied = {each.environment for each in tally.environments if each.has_enough_approvals}
+        return all(each.meta.name in satisfied for each in environments)
 
-@dataclass(frozen=True, slots=True)
-class DenyVerdict:
-    """Deny the request. `request` is the current round's change request; `next_round` is set when a
-    new one must be opened.
-    """
-
-    reason: Reason
-    environments: Environments = ()
-    request: ChangeRequest | None = None
-    standing: RequestState | None = None
-    next_round: int = 0
-    sentence: str = ""
-    until: datetime | None = None
+    @property
+    def reason(self) -> Reason:
+        """Why this round allows its act, once it is approved."""
+        if self.state.tally.confirmation:
+            return Reason.CONFIRMED
+        return Reason.APPROVED
 
 
-Verdict: TypeAlias = AllowVerdict | DenyVerdict
+def decide_admission(facts: DecisionFacts) -> Verdict:
+    """Allow or deny a protected change. The first rule that applies decides.
 
-_AGENT_ON_SETTINGS: Final = "Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments, even with approval. Ask the person you work for to do it."
-
-_GENERATED: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
-
-
-def decide_admission(decision_inputs: DecisionFacts) -> Verdict:
-    """The first rule that applies decides:
-
-    1. Deny agents' writes to our custom resources, even with approval.
-
+    1. Deny a write to our custom resources if an agent makes it, or if nobody could approve it.
     2. Allow if no environment requires approval from this requester.
-
-    3. In a lockdown, deny agents everything that an environment enforces. During break-glass, allow
-    humans everything.
-
+    3. In a lockdown, deny agents everything that an environment enforces. During break-glass,
+       allow humans everything.
     4. Allow the requester's own work.
-
-    5. Allow if there is an approval or confirmation for this act, for deleting the workload that it
-    scales to zero, or for deleting its namespace.
-
+    5. Allow if there is an approval or confirmation for this act, for deleting the workload that
+       it scales to zero, or for deleting its namespace.
     6. Allow if only environments in Audit mode would deny it.
-
     7. Deny everything else.
     """
-    # Rule 1: agents never write our custom resources
-    if isinstance(decision_inputs.change, ConfigResourceWrite) and isinstance(
-        decision_inputs.who, Agent
-    ):
-        return DenyVerdict(Reason.FORBIDDEN, sentence=_AGENT_ON_SETTINGS)
-    # Rule 2: allow if no environment requires approval
-    if not decision_inputs.applicable.environments:
-        return AllowVerdict(
-            Reason.EXCEPTED if decision_inputs.applicable.excepted else Reason.NOT_HELD,
-            decision_inputs.applicable.excepted,
-        )
-    enforcing = tuple(
-        environment
-        for environment in decision_inputs.applicable.environments
-        if environment.mode is Mode.ENFORCE
-    )
-    # Rule 3: deny agents during a lockdown, and allow people during break-glass
-    if (
-        enforcing
-        and isinstance(decision_inputs.who, Agent)
-        and get_active_lockdown(decision_inputs.snapshot)
-    ):
-        return DenyVerdict(Reason.LOCKED, enforcing)
-    if isinstance(decision_inputs.who, Human) and is_break_glass_active(
-        decision_inputs.snapshot, decision_inputs.now
-    ):
-        return AllowVerdict(Reason.GLASS_BROKEN, decision_inputs.applicable.environments)
-    remaining = tuple(
-        environment
-        for environment in decision_inputs.applicable.environments
-        if not _is_recently_created_by_requester(environment, decision_inputs)
-    )
-    if not remaining:  # Rule 4: allow deleting objects that the requester recently created
-        return AllowVerdict(Reason.OWN_WORK, decision_inputs.applicable.environments)
-    enforced = tuple(environment for environment in remaining if environment.mode is Mode.ENFORCE)
-    current = find_latest_change_request(
-        decision_inputs.change_to_approve.digest, decision_inputs.snapshot
-    )
-    state = (
-        _evaluate_requesters_change_request(current, decision_inputs, enforced) if current else None
-    )
-    # Rule 5: allow if reviewers approved the change, or its requester confirmed it with their key
-    if (
-        current
-        and state
-        and state.phase is RequestPhase.USABLE
-        and _satisfies_all_environments(state, enforced)
-    ):
-        return AllowVerdict(
-            Reason.CONFIRMED if state.tally.confirmation else Reason.APPROVED,
-            enforced,
-            current,
-            state,
-        )
-    if covering := _find_approval_of_broader_change(
-        decision_inputs.equivalent_deletion_to_approve, decision_inputs, enforced
-    ):
-        return AllowVerdict(
-            Reason.CONFIRMED if covering[1].tally.confirmation else Reason.APPROVED,
-            enforced,
-            *covering,
-        )
-    if covering := _find_approval_of_broader_change(
-        decision_inputs.namespace_deletion_to_approve, decision_inputs, enforced
-    ):
-        return AllowVerdict(Reason.COVERED, enforced, *covering)
-    if not enforced:  # Rule 6: allow if all environments that apply are in Audit mode
+    # Rule 1: our custom resources
+    if isinstance(facts.change, ConfigResourceWrite) and isinstance(facts.who, Agent):
+        return Forbidden(sentence=_AGENT_WRITES_CONFIG)
+    if facts.unapprovable:
+        return Forbidden(sentence=_DEFAULT_MISSING)
+
+    # Rule 2: no approval is required
+    applicable = facts.applicable.environments
+    if not applicable and facts.applicable.excepted:
+        return AllowVerdict(Reason.EXCEPTED, facts.applicable.excepted)
+    if not applicable:
+        return AllowVerdict(Reason.NOT_HELD)
+
+    # Rule 3: lockdown and break-glass
+    lockdown = get_active_lockdown(facts.snapshot)
+    locked = _select_enforcing(applicable)
+    if lockdown and locked and isinstance(facts.who, Agent):
+        return LockedDown(locked, lockdown=lockdown)
+    if isinstance(facts.who, Human) and is_break_glass_active(facts.snapshot, facts.now):
+        return AllowVerdict(Reason.GLASS_BROKEN, applicable)
+
+    # Rule 4: own work. Each environment has its own terms for it.
+    remaining = tuple(each for each in applicable if not _is_own_work(each, facts))
+    if not remaining:
+        return AllowVerdict(Reason.OWN_WORK, applicable)
+
+    # Rule 5: approvals
+    enforcing = _select_enforcing(remaining)
+    current = _evaluate_current_round(facts, enforcing)
+    if current and current.is_approved_for(enforcing):
+        return AllowVerdict(current.reason, enforcing, current.request, current.state)
+    if covering := _find_covering_approval(facts.workload_deletion, facts, enforcing):
+        return AllowVerdict(covering.reason, enforcing, covering.request, covering.state)
+    if covering := _find_covering_approval(facts.namespace_deletion, facts, enforcing):
+        return AllowVerdict(Reason.COVERED, enforcing, covering.request, covering.state)
+
+    # Rule 6: Audit mode
+    if not enforcing:
         return AllowVerdict(Reason.AUDIT, remaining)
-    # Rule 7: deny everything else
-    if isinstance(decision_inputs.change, ConfigResourceWrite) and decision_inputs.change.generated:
-        return DenyVerdict(Reason.FORBIDDEN, enforced, sentence=_GENERATED)
-    return _build_deny_verdict(decision_inputs, enforced, current, state)
+
+    # Rule 7: everything else
+    return _deny(facts, enforcing, current)
+
+
+def _select_enforcing(environments: Environments) -> Environments:
+    return tuple(each for each in environments if each.mode is Mode.ENFORCE)
+
+
+def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> bool:
+    if not isinstance(facts.change, Deletion):
+        return False
+    return is_own_work(
+        environment,
+        facts.change,
+        facts.created,
+        list_creator_names(facts.who, facts.user.username),
+        facts.now,
+        facts.losses.get(facts.change.target),
+        facts.snapshot,
+    )
+
+
+def _evaluate_current_round(facts: DecisionFacts, environments: Environments) -> _Round | None:
+    request = find_latest_change_request(facts.act.digest, facts.snapshot)
+    if request is None:
+        return None
+    return _evaluate_round(request, facts, environments, get_permanent_losses(facts))
+
+
+def _find_covering_approval(
+    deletion: Act | None, facts: DecisionFacts, environments: Environments
+) -> _Round | None:
+    """The approved round of a deletion that includes this change, if there is one."""
+    if deletion is None:
+        return None
+    request = find_latest_change_request(deletion.digest, facts.snapshot)
+    if request is None:
+        return None
+    covering = _evaluate_round(request, facts, environments, facts.losses.get(request.target))
+    if covering.is_approved_for(environments):
+        return covering
+    return None
+
+
+def _evaluate_round(
+    request: ChangeRequest, facts: DecisionFacts, environments: Environments, losses: Losses | None
+) -> _Round:
+    state = evaluate_change_request(
+        request, facts.snapshot, facts.now, environments=environments, who=facts.who, losses=losses
+    )
+    return _Round(request, state)
+
+
+def _deny(facts: DecisionFacts, environments: Environments, current: _Round | None) -> Denial:
+    """Choose the kind of denial for a change that lacks approval."""
+    if isinstance(facts.change, ConfigResourceWrite) and facts.change.generated:
+        return Forbidden(environments, sentence=_GENERATED_NAME)
+    if current is None:
+        return NeedsChangeRequest(environments)
+    request = current.request
+    state = current.state
+    match state.phase:
+        # A usable request gets here only if it does not satisfy all of these environments.
+        case RequestPhase.PENDING | RequestPhase.USABLE:
+            return AwaitingApproval(environments, change_request=request, state=state)
+        case RequestPhase.ENDED:
+            return NeedsChangeRequest(environments, request, state)
+        case RequestPhase.REJECTED:
+            until = _compute_end_of_cool_off(state, facts.cool_off)
+            if until is not None and facts.now >= until:
+                return NeedsChangeRequest(environments, request, state)
+            return Rejected(environments, change_request=request, state=state, until=until)
+
+
+def _compute_end_of_cool_off(state: RequestState, cool_off: timedelta) -> datetime | None:
+    rejection = state.tally.rejection
+    if rejection is None or rejection.meta.created is None:
+        return None
+    return rejection.meta.created + cool_off
 
 
 def find_environments_requiring_approval(
     change: ProtectedChange,
-    actor: Actor,
+    who: Actor,
     user: UserInfo,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
 ) -> ApplicableEnvironments:
-    """The environments that require approval for a deletion or a namespace relabel;
-    `setting_changes.py` handles our custom resources. Raises CannotDecideError.
+    """The environments that require approval from this requester for the change.
 
-    `losses` are the target's, or None if they were not counted. A deletion that destroys no data
-    requires approval if the target's kind is listed.
+    `losses` are the target's, or None if they were not counted. A write to our custom resources
+    is not accepted here: `config_changes.py` has its rules. Raises CannotDecideError.
     """
     match change:
         case Deletion():
-            return select_applicable_environments(
-                find_environments_for_deletion(change, cluster_state, actor, profile, losses),
-                actor,
-                user,
-            )
+            covering = find_environments_for_deletion(change, snapshot, who, profile, losses)
         case NamespaceRelabel():
-            return select_applicable_environments(
-                find_environments_exited_by_label_change(change, cluster_state), actor, user
-            )
-        case AccessRequest(target=target):
-            return select_applicable_environments(
-                find_environments_for_service_account_use(target.namespace, cluster_state),
-                actor,
-                user,
-            )
+            covering = find_environments_exited_by_label_change(change, snapshot)
+        case AccessRequest():
+            covering = find_environments_for_service_account_use(change.target.namespace, snapshot)
         case ConfigResourceWrite():
             raise TypeError("settings have rules of their own")
+        case _:
+            assert_never(change)
+    return select_applicable_environments(covering, who, user)
 
 
-def is_dry_run_allowed(decision_inputs: DecisionFacts) -> bool:
+def is_dry_run_allowed(facts: DecisionFacts) -> bool:
     """Whether a dry run that only lacks approval is allowed with a warning.
 
-    It stores nothing, so it needs no live read.
-
     Flux sends the real request, which opens the change request, only after its dry run has
-    succeeded.
+    succeeded. A dry run stores nothing, so it needs no live read.
     """
-    if isinstance(decision_inputs.change, ConfigResourceWrite):
-        return not isinstance(decision_inputs.who, Agent)
-    return isinstance(decision_inputs.change, NamespaceRelabel) and isinstance(
-        decision_inputs.who, Machine
-    )
+    if isinstance(facts.change, ConfigResourceWrite):
+        return not isinstance(facts.who, Agent)
+    return isinstance(facts.change, NamespaceRelabel) and isinstance(facts.who, Machine)
 
 
 def get_change_operation(change: ProtectedChange) -> Operation:
+    """The operation that the change's act and its change request name."""
     match change:
-        case Deletion():
-            return Operation.UPDATE if change.stop else Operation.DELETE
-        case NamespaceRelabel():
+        case Deletion(scale_to_zero=None):
+            return Operation.DELETE
+        case Deletion() | NamespaceRelabel():
             return Operation.UPDATE
         case AccessRequest():
             return Operation.CREATE
-        case ConfigResourceWrite(operation=operation):
-            return operation
+        case ConfigResourceWrite():
+            return change.operation
 
 
-def find_latest_change_request(change_digest: str, cluster_state: Snapshot) -> ChangeRequest | None:
-    """The change request with the highest round number for the act with this digest."""
-    return max(
-        cluster_state.rounds.get(change_digest, ()), key=lambda request: request.round, default=None
-    )
+def find_latest_change_request(act_digest: str, snapshot: Snapshot) -> ChangeRequest | None:
+    """The act's change request with the highest round number."""
+    rounds = snapshot.rounds.get(act_digest, ())
+    return max(rounds, key=lambda request: request.round, default=None)
 
 
-def get_permanent_losses_of_change(decision_inputs: DecisionFacts) -> Losses | None:
+def get_permanent_losses(facts: DecisionFacts) -> Losses | None:
     """What the change would destroy permanently. None if that has not been counted yet."""
-    if not isinstance(decision_inputs.change, Deletion) or decision_inputs.scale_to_zero:
+    if not isinstance(facts.change, Deletion) or facts.scale_to_zero:
         return Losses(volumes=0, load_balancers=0)
-    fixed = get_losses_known_without_counting(decision_inputs.change.target)
-    return decision_inputs.losses.get(decision_inputs.change.target) if fixed is None else fixed
+    known = get_losses_known_without_counting(facts.change.target)
+    if known is not None:
+        return known
+    return facts.losses.get(facts.change.target)
 
 
-def may_be_allowed_as_deletion_by_creator(decision_inputs: DecisionFacts) -> bool:
+def may_be_own_work(facts: DecisionFacts) -> bool:
     """Whether an environment may allow the change as own work.
 
     A live read must confirm that, even if the change is allowed for another reason.
     """
-    return any(
-        _is_recently_created_by_requester(environment, decision_inputs)
-        for environment in decision_inputs.applicable.environments
-    )
-
-
-def _is_recently_created_by_requester(
-    environment: ProtectedEnvironment, decision_inputs: DecisionFacts
-) -> bool:
-    change = decision_inputs.change
-    return isinstance(change, Deletion) and is_recently_created_by_requester(
-        environment,
-        change,
-        decision_inputs.created,
-        list_creator_names(decision_inputs.who, decision_inputs.user.username),
-        decision_inputs.now,
-        decision_inputs.losses.get(change.target),
-        decision_inputs.snapshot,
-    )
-
-
-def _evaluate_requesters_change_request(
-    request: ChangeRequest, decision_inputs: DecisionFacts, environments: Environments
-) -> RequestState:
-    return evaluate_change_request(
-        request,
-        decision_inputs.snapshot,
-        decision_inputs.now,
-        environments=environments,
-        who=decision_inputs.who,
-        losses=get_permanent_losses_of_change(decision_inputs),
-    )
-
-
-def _satisfies_all_environments(request_state: RequestState, environments: Environments) -> bool:
-    satisfied = {
-        each.environment for each in request_state.tally.environments if each.has_enough_approvals
-    }
-    return request_state.tally.confirmation is not None or all(
-        environment.meta.name in satisfied for environment in environments
-    )
-
-
-def _find_approval_of_broader_change(
-    requested_change: Act | None, decision_inputs: DecisionFacts, environments: Environments
-) -> tuple[ChangeRequest, RequestState] | None:
-    """The approved change request for a wider act of the same requester.
-
-    It covers this change for as long as it is valid.
-    """
-    request = (
-        find_latest_change_request(requested_change.digest, decision_inputs.snapshot)
-        if requested_change
-        else None
-    )
-    if request is None:
-        return None
-    losses = decision_inputs.losses.get(request.target)
-    state = evaluate_change_request(
-        request,
-        decision_inputs.snapshot,
-        decision_inputs.now,
-        environments=environments,
-        who=decision_inputs.who,
-        losses=losses,
-    )
-    return (
-        (request, state)
-        if state.phase is RequestPhase.USABLE and _satisfies_all_environments(state, environments)
-        else None
-    )
-
-
-def _build_deny_verdict(
-    decision_inputs: DecisionFacts,
-    environments: Environments,
-    latest_request: ChangeRequest | None,
-    request_state: RequestState | None,
-) -> DenyVerdict:
-    if latest_request is None or request_state is None:
-        return DenyVerdict(Reason.PENDING, environments, next_round=1)
-    match request_state.phase:
-        case RequestPhase.REJECTED:
-            rejected = (
-                request_state.tally.rejection.meta.created
-                if request_state.tally.rejection
-                else None
-            )
-            until = rejected + decision_inputs.cool_off if rejected else None
-            if until is None or decision_inputs.now < until:
-                return DenyVerdict(
-                    Reason.REJECTED,
-                    environments,
-                    latest_request,
-                    request_state,
-                    sentence=request_state.why,
-                    until=until,
-                )
-            return DenyVerdict(
-                Reason.PENDING,
-                environments,
-                latest_request,
-                request_state,
-                next_round=latest_request.round + 1,
-            )
-        case RequestPhase.ENDED:
-            return DenyVerdict(
-                Reason.PENDING,
-                environments,
-                latest_request,
-                request_state,
-                next_round=latest_request.round + 1,
-            )
-        case RequestPhase.PENDING | RequestPhase.USABLE:
-            return DenyVerdict(Reason.PENDING, environments, latest_request, request_state)
+    return any(_is_own_work(each, facts) for each in facts.applicable.environments)

@@ -77,7 +77,7 @@ class DenialContext:
 
 
 def deny_pending_approval(
-    denial_details: DenialContext,
+    context: DenialContext,
     request: ChangeRequest,
     request_state: RequestState | None,
     previous_outcome: str = "",
@@ -86,15 +86,15 @@ def deny_pending_approval(
     """The denial of a request that is waiting for approval. `previous_outcome` says how the
     previous round ended, if there was one.
     """
-    name, denial_details = (
+    name, context = (
         request.meta.name,
-        replace(denial_details, operation="STOP") if request.is_scale_to_zero else denial_details,
+        replace(context, operation="STOP") if request.is_scale_to_zero else context,
     )
     votes = request_state.tally.displayed_approval_count if request_state else 0
     required = request_state.tally.required if request_state else request.required
     until = (
         f", until {_format_time_to_minute(request.expires_at)}"
-        if isinstance(denial_details.who, Human)
+        if isinstance(context.who, Human)
         else ""
     )
     needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
@@ -116,7 +116,7 @@ def deny_pending_approval(
     who = f"Who can approve: {format_truncated_list(able, _MAX_NAMES_LISTED) or 'nobody'}."
     helm = tuple(f"countersign: {each}" for each in advice.helm)
     in_place = f" {UPDATE_IN_PLACE}" if advice.in_place else ""
-    match denial_details.who:
+    match context.who:
         case Agent() | Machine() if advice.is_repeat and not previous_outcome:
             answer = _build_denial(
                 Reason.PENDING,
@@ -126,12 +126,12 @@ def deny_pending_approval(
             return replace(answer, warnings=(*answer.warnings, *helm) if helm else ())
         case Agent() | Machine():
             report = _REPORT_NAME_ADVICE
-            if isinstance(denial_details.who, Machine):
+            if isinstance(context.who, Machine):
                 report = _REPORT_NAME_TO_REVIEWER_ADVICE
             answer = _build_denial(
                 Reason.PENDING,
                 causes,
-                f"{waiting} {report} {denial_details.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+                f"{waiting} {report} {context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
                 " ".join(
                     filter(
                         None, (needs + in_place, *advice.sentences, _format_wait_instruction(name))
@@ -143,13 +143,13 @@ def deny_pending_approval(
         case Human() if request_state and request_state.tally.confirmer:
             next_time = (
                 " Next time, kubectl countersign delete does both steps at once."
-                if denial_details.operation == "DELETE"
+                if context.operation == "DELETE"
                 else ""
             )
             return _build_denial(
                 Reason.PENDING,
                 causes,
-                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {denial_details.not_done_message}.{in_place}",
+                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {context.not_done_message}.{in_place}",
                 f"If you are {request_state.tally.confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
                 f"Once you have confirmed it (until {_format_time_to_minute(request.expires_at)}), run your command again.{next_time}",
             )
@@ -166,7 +166,7 @@ def deny_pending_approval(
                 Reason.PENDING,
                 causes,
                 f"{waiting} {_IF_AGENT} stop here: tell the person you work for, and try no workaround. "
-                f"If you are a person, give this name to a reviewer. {denial_details.not_done_message}.",
+                f"If you are a person, give this name to a reviewer. {context.not_done_message}.",
                 f"{needs}{in_place} {who} Send them this command:",
                 f"  kubectl countersign approve {name}",
                 f"Once it is approved, run your command again. To wait for the decision: kubectl wait --for=condition=Settled {_RESOURCE}/{name}",
@@ -174,13 +174,13 @@ def deny_pending_approval(
 
 
 def deny_rejected_request(
-    denial_details: DenialContext,
+    context: DenialContext,
     request: ChangeRequest,
     rejection_message: str,
     rejected_until: datetime | None,
 ) -> AdmissionAnswer:
     name = request.meta.name
-    by_human = isinstance(denial_details.who, Human)
+    by_human = isinstance(context.who, Human)
     again = (
         f" You may request it again after {_format_time_to_minute(rejected_until)}{'' if by_human else ', if the person you work for wants that'}."
         if rejected_until
@@ -189,7 +189,7 @@ def deny_rejected_request(
     return _build_denial(
         Reason.REJECTED,
         _build_denial_status_causes("Rejected", name, needs_human=True),
-        f"REJECTED BY A HUMAN: {name}. {f'{_IF_AGENT} stop' if by_human else 'Stop'} here, and tell the person you work for. {denial_details.not_done_message}.",
+        f"REJECTED BY A HUMAN: {name}. {f'{_IF_AGENT} stop' if by_human else 'Stop'} here, and tell the person you work for. {context.not_done_message}.",
         f"{rejection_message}.{again} Do not try a workaround: the reviewer rejected the change itself.",
         f"The change was rejected. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
@@ -240,7 +240,7 @@ def deny_workaround_after_denial(
 
 
 def deny_until_volumes_are_retained(
-    denial_details: DenialContext, request: ChangeRequest | None, volumes: Sequence[str]
+    context: DenialContext, request: ChangeRequest | None, volumes: Sequence[str]
 ) -> AdmissionAnswer:
     """The deletion is approved or is own work, but the operator has not retained the data yet.
 
@@ -251,7 +251,7 @@ def deny_until_volumes_are_retained(
     return _build_denial(
         Reason.NOT_KEPT,
         _build_denial_status_causes("NotKept", name, needs_human=False),
-        f"{state}. Retry in 10 seconds. {denial_details.not_done_message}.",
+        f"{state}. Retry in 10 seconds. {context.not_done_message}.",
         "Countersign first retains the data, so that the deletion can be undone."
         + (
             f" These volumes are not retained yet: {format_truncated_list(volumes, _MAX_NAMES_LISTED)}."
@@ -264,14 +264,14 @@ def deny_until_volumes_are_retained(
 
 
 def deny_because_history_is_unwritable(
-    denial_details: DenialContext, request: ChangeRequest | None, write_error: str
+    context: DenialContext, request: ChangeRequest | None, write_error: str
 ) -> AdmissionAnswer:
     """The deletion was approved as restorable, but the history cannot be written."""
     name = request.meta.name if request else ""
     return _build_denial(
         Reason.NOT_KEPT,
         _build_denial_status_causes("NotKept", name, needs_human=True),
-        f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {denial_details.not_done_message}.",
+        f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {context.not_done_message}.",
         f"Reviewers were told that this deletion can be undone, and that is not true now: {write_error}",
         "Ask the person you work for to run `kubectl countersign doctor`. Retry once the history works again. The history is where Countersign saves objects for undo.",
     )
@@ -289,7 +289,7 @@ def deny_without_copy(context: DenialContext, why: str) -> AdmissionAnswer:
 
 
 def deny_dry_run(
-    denial_details: DenialContext,
+    context: DenialContext,
     required_approvals: int,
     request_name: str,
     *,
@@ -309,19 +309,19 @@ def deny_dry_run(
     return _build_denial(
         Reason.DRY_RUN,
         _build_denial_status_causes("DryRun", request_name, needs_human=True),
-        f"{sentences.DRY_RUN}: this change to {denial_details.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
+        f"{sentences.DRY_RUN}: this change to {context.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
     )
 
 
 def deny_too_many_open_change_requests(
-    denial_details: DenialContext, reached_limit: ReachedLimit
+    context: DenialContext, reached_limit: ReachedLimit
 ) -> AdmissionAnswer:
     """Too many change requests are open, so no new one is opened."""
     waiting = format_truncated_list(
         [request.meta.name or "one that is being created" for request in reached_limit.waiting],
         _MAX_NAMES_LISTED,
     )
-    next_step = f"{f'{_IF_AGENT} ' if isinstance(denial_details.who, Human) else ''}tell the person you work for, and end this task here. "
+    next_step = f"{f'{_IF_AGENT} ' if isinstance(context.who, Human) else ''}tell the person you work for, and end this task here. "
     return _build_denial(
         Reason.LIMITED,
         (
@@ -329,16 +329,14 @@ def deny_too_many_open_change_requests(
             ("waiting", str(len(reached_limit.waiting))),
             ("limit", str(reached_limit.max_requests)),
         ),
-        f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{denial_details.not_done_message}. No change request was created for it.",
+        f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{context.not_done_message}. No change request was created for it.",
         f"{len(reached_limit.waiting)} change requests of {reached_limit.scope} are pending, and the limit is {reached_limit.max_requests}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
         "Too many change requests are pending. Retry after reviewers have decided on some of them, or after the first has expired "
         f"({_format_time_to_minute(reached_limit.waiting[0].expires_at)}). Pending: {waiting}",
     )
 
 
-def deny_during_lockdown(
-    denial_details: DenialContext, lockdown: Lockdown | None
-) -> AdmissionAnswer:
+def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> AdmissionAnswer:
     """For agents only: a lockdown does not block people."""
     incident, since = (
         (lockdown.incident, _format_time_to_minute(lockdown.since))
@@ -348,7 +346,7 @@ def deny_during_lockdown(
     return _build_denial(
         Reason.LOCKED,
         (*_build_denial_status_causes("Locked", "", needs_human=True), ("incident", incident)),
-        f"LOCKED DOWN: tell the person you work for that this cluster is locked down (incident {incident}), and end this task here. {denial_details.not_done_message}.",
+        f"LOCKED DOWN: tell the person you work for that this cluster is locked down (incident {incident}), and end this task here. {context.not_done_message}.",
         f"Somebody tampered with Countersign's admission control ({since}). "
         "Until people end the lockdown, no agent may make a protected change, even an approved one. "
         f"{_NOT_A_PERMISSION_PROBLEM}, so do not retry or try a workaround.",
@@ -357,33 +355,33 @@ def deny_during_lockdown(
     )
 
 
-def deny_forbidden(denial_details: DenialContext, message: str) -> AdmissionAnswer:
+def deny_forbidden(context: DenialContext, message: str) -> AdmissionAnswer:
     return _build_denial(
         Reason.FORBIDDEN,
         _build_denial_status_causes("Forbidden", "", needs_human=True),
-        f"NOT ALLOWED. {denial_details.not_done_message}. {message}",
+        f"NOT ALLOWED. {context.not_done_message}. {message}",
     )
 
 
 def deny_stateful_set_pvc_loss(
-    denial_details: DenialContext, stateful_set: str, pvcs: Sequence[str]
+    context: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
     """`denial_details` names the object that the agent sent, such as an autoscaler.
 
     The agent can avoid the loss itself, so no approval is offered.
     """
     return deny_forbidden(
-        denial_details,
+        context,
         f"Next step: in the StatefulSet {stateful_set}, set persistentVolumeClaimRetentionPolicy to Retain (whenScaled and whenDeleted), then retry. "
         f"Otherwise Kubernetes would delete its PVCs {format_truncated_list(pvcs, _MAX_NAMES_LISTED)} without approval.",
     )
 
 
-def deny_missing_target(denial_details: DenialContext) -> AdmissionAnswer:
+def deny_missing_target(context: DenialContext) -> AdmissionAnswer:
     return _build_denial(
         Reason.NO_TARGET,
         _build_denial_status_causes("NoTarget", "", needs_human=False),
-        f"NO SUCH OBJECT: {denial_details.target_description} was deleted, or a new object has its name. Read the object again before you retry.",
+        f"NO SUCH OBJECT: {context.target_description} was deleted, or a new object has its name. Read the object again before you retry.",
     )
 
 

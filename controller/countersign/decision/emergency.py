@@ -23,11 +23,11 @@ _LATEST_START: Final = datetime.max.replace(tzinfo=UTC) - BREAK_GLASS_DURATION
 _CLOCK_SKEW: Final = timedelta(seconds=30)
 
 
-def get_active_lockdown(cluster_state: Snapshot) -> Lockdown | None:
+def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
     """The active lockdown. Without `default` there is none, since nobody could lift it."""
     return (
-        get_lockdown_unless_lifted(cluster_state.default_environment)
-        if cluster_state.default_environment is not None
+        get_lockdown_unless_lifted(snapshot.default_environment)
+        if snapshot.default_environment is not None
         else None
     )
 
@@ -41,19 +41,15 @@ def get_lockdown_unless_lifted(environment: ProtectedEnvironment) -> Lockdown | 
     )
 
 
-def is_break_glass_active(cluster_state: Snapshot, now: datetime) -> bool:
-    glass = (
-        cluster_state.default_environment.glass
-        if cluster_state.default_environment is not None
-        else None
-    )
+def is_break_glass_active(snapshot: Snapshot, now: datetime) -> bool:
+    glass = snapshot.default_environment.glass if snapshot.default_environment is not None else None
     return glass is not None and glass.since <= now < glass.since + BREAK_GLASS_DURATION
 
 
 def validate_break_glass(
     old: ProtectedEnvironment | None,
     new: ProtectedEnvironment,
-    actor: Actor,
+    who: Actor,
     user: UserInfo,
     now: datetime,
     advance_notice: timedelta,
@@ -68,7 +64,7 @@ def validate_break_glass(
             f"Only the ProtectedEnvironment {DEFAULT_ENVIRONMENT!r} may have spec.glass. Remove the field from this one.",
         ),
         (
-            isinstance(actor, Human),
+            isinstance(who, Human),
             "Only a human may use break-glass, so agents and ServiceAccounts may not set spec.glass. Ask a cluster administrator. Break-glass lets people make protected changes without approval in an emergency.",
         ),
         (

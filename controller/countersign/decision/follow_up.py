@@ -22,7 +22,7 @@ from countersign.decision.quorum import RequestPhase, evaluate_change_request
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
-from countersign.signatures.statement import compute_requested_change_digest
+from countersign.signatures.statement import compute_act_digest
 
 _BLOCK_DURATION: Final = timedelta(hours=1)
 _POD_REPLACING_KINDS: Final = (
@@ -47,7 +47,7 @@ class FollowUpBlock:
 
 
 def find_namespaces_blocked_after_denial(
-    agent: Agent, cluster_state: Snapshot, now: datetime, only_namespace: str = ""
+    agent: Agent, snapshot: Snapshot, now: datetime, only_namespace: str = ""
 ) -> Mapping[str, FollowUpBlock]:
     """The agent's follow-up blocks by namespace, for all namespaces or just `only_namespace`.
 
@@ -55,7 +55,7 @@ def find_namespaces_blocked_after_denial(
     """
     found: dict[str, FollowUpBlock] = {}
     signed_away = set()
-    for request in cluster_state.queues.list_unexpired(
+    for request in snapshot.queues.list_unexpired(
         build_requester_queue_key(agent.key), now - _BLOCK_DURATION
     ):
         is_namespace = request.target.kind == NAMESPACES
@@ -65,14 +65,14 @@ def find_namespaces_blocked_after_denial(
             not is_own
             or only_namespace not in ("", home)
             or (home in found and not is_namespace)
-            or not _is_request_still_relevant(home, request, cluster_state)
+            or not _is_request_still_relevant(home, request, snapshot)
         ):
             continue
         state = evaluate_change_request(
             request,
-            cluster_state,
+            snapshot,
             now,
-            environments=find_current_environments(request, cluster_state),
+            environments=find_current_environments(request, snapshot),
         )
         if (
             state.phase is RequestPhase.USABLE
@@ -86,7 +86,7 @@ def find_namespaces_blocked_after_denial(
             until = (
                 (rejection.meta.created if rejection else request.expired_at) or now
             ) + _BLOCK_DURATION
-            if now < until and not _is_superseded_by_newer_request(request, cluster_state):
+            if now < until and not _is_superseded_by_newer_request(request, snapshot):
                 found.setdefault(
                     home, FollowUpBlock(request, until, rejected=rejection is not None)
                 )
@@ -94,26 +94,25 @@ def find_namespaces_blocked_after_denial(
 
 
 def _is_request_still_relevant(
-    namespace_name: str, request: ChangeRequest, cluster_state: Snapshot
+    namespace_name: str, request: ChangeRequest, snapshot: Snapshot
 ) -> bool:
     """Whether the request concerns the current namespace of that name, not an earlier one, and
     still requires approval.
     """
-    namespace = cluster_state.namespaces.get(namespace_name)
+    namespace = snapshot.namespaces.get(namespace_name)
     if namespace is None or (
         request.target.kind == NAMESPACES and request.target.uid != namespace.meta.uid
     ):
         return False
     made, asked = namespace.meta.created, request.meta.created
     return not (made and asked and asked < made) and not explain_why_approval_is_no_longer_needed(
-        request, cluster_state
+        request, snapshot
     )
 
 
-def _is_superseded_by_newer_request(request: ChangeRequest, cluster_state: Snapshot) -> bool:
+def _is_superseded_by_newer_request(request: ChangeRequest, snapshot: Snapshot) -> bool:
     return any(
-        each.round > request.round
-        for each in cluster_state.rounds.get(compute_requested_change_digest(request), ())
+        each.round > request.round for each in snapshot.rounds.get(compute_act_digest(request), ())
     )
 
 

@@ -101,7 +101,7 @@ def select_environments_tracking_human_creators(
     ]
 
 
-def get_implicit_agent_name(user: UserInfo, cluster_state: Snapshot, own_namespace: str) -> str:
+def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: str) -> str:
     """If the user is a ServiceAccount in a namespace whose accounts are all agents, returns its
     name; otherwise "".
 
@@ -110,7 +110,7 @@ def get_implicit_agent_name(user: UserInfo, cluster_state: Snapshot, own_namespa
     if not user.username.startswith(SERVICE_ACCOUNT_PREFIX):
         return ""
     home, _, account = user.username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
-    namespace = cluster_state.namespaces.get(home)
+    namespace = snapshot.namespaces.get(home)
     if namespace is None or home == own_namespace or home.startswith("kube-"):
         return ""
     return account if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS else ""

@@ -60,7 +60,7 @@ class ReachedLimit:
 def find_reached_pending_request_limit(
     requester: Requester,
     limits: PendingRequestLimits,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     uncached_requests: Iterable[ChangeRequest],
     now: datetime,
     *,
@@ -85,7 +85,7 @@ def find_reached_pending_request_limit(
         ("all requesters together", limits.per_cluster, CLUSTER_QUEUE_KEY),
     )
     for whose, max_requests, queue in groups:
-        opened = cluster_state.queues.list_unexpired(queue, now) + [
+        opened = snapshot.queues.list_unexpired(queue, now) + [
             request for request, queues in more if queue in queues
         ]
         # Counting exactly how many change requests are pending means verifying signatures, which is
@@ -93,7 +93,7 @@ def find_reached_pending_request_limit(
         if len(opened) < max_requests:
             continue
         waiting = sorted(
-            (request for request in opened if _is_pending(request, cluster_state, now)),
+            (request for request in opened if _is_pending(request, snapshot, now)),
             key=lambda request: request.expires_at,
         )
         there = [
@@ -102,7 +102,7 @@ def find_reached_pending_request_limit(
             if not (
                 request.target.uid in deleted_uids
                 or _is_withdrawn_or_outdated(request)
-                or explain_why_approval_is_no_longer_needed(request, cluster_state)
+                or explain_why_approval_is_no_longer_needed(request, snapshot)
             )
         ]
         for bound, counted in ((max_requests, there), (max_requests * _OBSOLETE_FACTOR, waiting)):
@@ -115,9 +115,9 @@ def _is_withdrawn_or_outdated(request: ChangeRequest) -> bool:
     return bool(request.withdrawn_by) or request.expiry_reason == REASON_TARGET_CHANGED
 
 
-def _is_pending(request: ChangeRequest, cluster_state: Snapshot, now: datetime) -> bool:
+def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
     """Whether reviewers still have to decide on the change request."""
     return (
-        request.meta.name not in cluster_state.approvals
-        or evaluate_change_request(request, cluster_state, now).phase is RequestPhase.PENDING
+        request.meta.name not in snapshot.approvals
+        or evaluate_change_request(request, snapshot, now).phase is RequestPhase.PENDING
     )

@@ -20,51 +20,47 @@ from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 
 
-def explain_why_approval_is_no_longer_needed(
-    request: ChangeRequest, cluster_state: Snapshot
-) -> str:
+def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
     """Why the change no longer needs approval; "" if it still does, or if that is unclear."""
     target = request.target
     settings = {
-        REVIEWERS: cluster_state.reviewers,
-        IDENTITIES: cluster_state.identities,
-        ENVIRONMENTS: cluster_state.environments,
+        REVIEWERS: snapshot.reviewers,
+        IDENTITIES: snapshot.identities,
+        ENVIRONMENTS: snapshot.environments,
     }
     if request.operation == Operation.CREATE and target.name in settings.get(target.kind, ()):
         return f"{target.name} exists now"
-    if target.namespace and target.namespace not in cluster_state.namespaces:
+    if target.namespace and target.namespace not in snapshot.namespaces:
         return f"the namespace {target.namespace} was deleted"
-    if target.kind == REVIEWERS or (
-        target.kind == ENVIRONMENTS and get_active_lockdown(cluster_state)
-    ):
+    if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
         # Changing a Reviewer, or an environment during a lockdown, needs approval whoever asks
         return ""
-    who = identify_requester(request, cluster_state)
+    who = identify_requester(request, snapshot)
     user = UserInfo(who.username)
     # Stop at the first matching environment, because thousands of requests may be pending.
-    for each in cluster_state.environments.values():
+    for each in snapshot.environments.values():
         if (
             each.mode is Mode.ENFORCE
-            and _may_contain_target(each, request, cluster_state)
+            and _may_contain_target(each, request, snapshot)
             and select_applicable_environments((each,), who, user).environments
         ):
             return ""
     return f"no ProtectedEnvironment restricts this change for {who.username} any more"
 
 
-def identify_requester(request: ChangeRequest, cluster_state: Snapshot) -> Agent | Human | Machine:
+def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:
     """Identifies the change request's requester. They count as an agent if the request says so and
     the AgentIdentity still exists, because it may have matched by a group, which the username does
     not show.
     """
     requester = request.requester
-    if any(name in cluster_state.identities for name in requester.agents):
+    if any(name in snapshot.identities for name in requester.agents):
         return Agent(requester.username, requester.agents, requester.sponsors, requester.key)
-    return cluster_state.directory.identify_user(UserInfo(requester.username))
+    return snapshot.directory.identify_user(UserInfo(requester.username))
 
 
 def find_current_environments(
-    request: ChangeRequest, cluster_state: Snapshot
+    request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
     """The environments that would require approval if the change were requested now, besides those
     that the request names.
@@ -77,18 +73,18 @@ def find_current_environments(
     if request.target.kind == REVIEWERS:
         return tuple(
             each
-            for each in cluster_state.environments.values()
+            for each in snapshot.environments.values()
             if each.mode is Mode.ENFORCE and not each.approvals.teams
         )
-    who = identify_requester(request, cluster_state)
+    who = identify_requester(request, snapshot)
     found = select_applicable_environments(
-        _find_affected_environments(request, who, cluster_state), who, UserInfo(who.username)
+        _find_affected_environments(request, who, snapshot), who, UserInfo(who.username)
     ).environments
     return tuple(each for each in found if each.mode is Mode.ENFORCE)
 
 
 def _find_affected_environments(
-    request: ChangeRequest, actor: Agent | Human | Machine, cluster_state: Snapshot
+    request: ChangeRequest, who: Agent | Human | Machine, snapshot: Snapshot
 ) -> Environments:
     """The environments that the change would affect now.
 
@@ -98,12 +94,12 @@ def _find_affected_environments(
     if target.kind == ENVIRONMENTS:
         return ()
     if target.kind == IDENTITIES:
-        return tuple(cluster_state.environments.values())
-    namespace = cluster_state.namespaces.get(target.namespace or target.name)
+        return tuple(snapshot.environments.values())
+    namespace = snapshot.namespaces.get(target.namespace or target.name)
     if namespace is None and (target.namespace or target.kind == NAMESPACES):
         return ()
     if target.is_service_account_access:
-        return find_environments_for_service_account_use(target.namespace, cluster_state)
+        return find_environments_for_service_account_use(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
     # A change request to relabel a namespace does not contain the new labels. It already names the
     # environments that the namespace was leaving when the request was opened, so add only
@@ -111,13 +107,13 @@ def _find_affected_environments(
     if request.operation == Operation.UPDATE and not request.is_scale_to_zero:
         return tuple(
             e
-            for e in cluster_state.covering.find_for_namespace(target.name, labels)
+            for e in snapshot.covering.find_for_namespace(target.name, labels)
             if not e.selector.is_empty and _is_created_after_request(e, request)
         )
     return find_environments_for_deletion(
         Deletion(target, request.change, labels, {}, target.namespace),
-        cluster_state,
-        actor,
+        snapshot,
+        who,
         losses=None if request.is_scale_to_zero else request.losses,
     )
 
@@ -128,14 +124,14 @@ def _is_created_after_request(environment: ProtectedEnvironment, request: Change
 
 
 def _may_contain_target(
-    environment: ProtectedEnvironment, request: ChangeRequest, cluster_state: Snapshot
+    environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot
 ) -> bool:
     """Whether the target may be in the environment.
 
     An object without a namespace may be in every environment.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace = cluster_state.namespaces.get(name)
+    namespace = snapshot.namespaces.get(name)
     return (
         namespace is None
         or request.target.is_service_account_access

@@ -55,23 +55,23 @@ def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
     return bool(original) and not f"{render_created_as(target)}/".startswith(f"{original}/")
 
 
-def list_creator_names(actor: Actor, username: str) -> frozenset[str]:
+def list_creator_names(who: Actor, username: str) -> frozenset[str]:
     """The values of the creator annotation that stand for this requester.
 
     A person and their agent may share a username, but not their own work.
     """
-    names = {username, PERSON_PREFIX + username} if isinstance(actor, Human) else {username}
+    names = {username, PERSON_PREFIX + username} if isinstance(who, Human) else {username}
     return frozenset(names) if username else frozenset()
 
 
-def is_recently_created_by_requester(
+def is_own_work(
     environment: ProtectedEnvironment,
     deletion: Deletion,
     created_at: datetime | None,
     creator_names: frozenset[str],
     now: datetime,
     losses: Losses | None,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
 ) -> bool:
     """Whether the requester recently created the target and everything that is deleted with it.
 
@@ -107,7 +107,7 @@ def is_recently_created_by_requester(
     # not count as their creator, who could delete them without approval.
     is_person = any(name.startswith(PERSON_PREFIX) for name in creator_names)
     if (is_person or deletion.kind == NAMESPACES) and _is_recreated_after_approved_deletion(
-        deletion.target, cluster_state
+        deletion.target, snapshot
     ):
         return False
     if losses is None:
@@ -160,26 +160,26 @@ def _may_creator_delete_kind_without_approval(
     )
 
 
-def _is_recreated_after_approved_deletion(target: Target, cluster_state: Snapshot) -> bool:
+def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) -> bool:
     """Whether the target, or its namespace, has the name of an object whose deletion was approved
     or confirmed.
 
     Without this check, production would be unprotected after an approved "delete and recreate", for
     as long as `ownWork` lasts.
     """
-    namespace = cluster_state.namespaces.get(target.namespace)
+    namespace = snapshot.namespaces.get(target.namespace)
     present = {
         ("namespaces", "", target.namespace): namespace.meta.uid if namespace else "",
         (target.resource, target.namespace, target.name): target.uid,
     }
-    for request in cluster_state.requests.values():
+    for request in snapshot.requests.values():
         deleted = request.target
         if (
             request.operation == "DELETE"
             and present.get((deleted.resource, deleted.namespace, deleted.name), deleted.uid)
             != deleted.uid
         ):
-            approvals = cluster_state.approvals.get(request.meta.name, ())
+            approvals = snapshot.approvals.get(request.meta.name, ())
             if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
                 return True
     return False

@@ -7,7 +7,7 @@ The rule uses the current keys, reviewers, sponsors and environments. It also us
 time).
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -15,41 +15,23 @@ from typing import Final
 
 from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_TARGET_CHANGED
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.types import (
-    Approval,
-    ChangeRequest,
-    Losses,
-    ProtectedEnvironment,
-    Requester,
-)
-from countersign.api.usernames import casefold_username
+from countersign.api.types import Approval, ChangeRequest, Losses, ProtectedEnvironment, Requester
+from countersign.decision.approvers import Approvers, find_approvers
 from countersign.decision.confirmation import (
-    check_reviewer_may_self_confirm,
-    find_reviewer_who_may_self_confirm,
+    find_confirmer_of_request,
     find_valid_self_confirmation,
-    is_key_type_accepted,
 )
 from countersign.decision.coverage import find_protected_cloud_accounts
-from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.open_requests import find_current_environments
-from countersign.decision.request import Operation, UserInfo
+from countersign.decision.identify import Actor, Agent, Human, Machine
+from countersign.decision.request import Operation
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
-    ApprovalFault,
     ApprovalRefused,
     Vote,
-    check_approval_creator,
-    check_reviewer_may_approve,
     compute_rejection_digest,
-    find_current_sponsors,
-    is_web_ui_account,
-    rebuild_request_text_to_verify,
     uses_unregistered_human_username,
-    verify_approval_signature,
 )
-from countersign.signatures import diagnosis
-from countersign.signatures.ssh_signature import SignatureFault, parse_signature
-from countersign.signatures.statement import compute_requested_change_digest, format_timestamp
+from countersign.signatures.statement import format_timestamp
 
 MAX_APPROVALS: Final = 1000
 """The maximum number of approvals that count for one request, the earliest first.
@@ -75,25 +57,31 @@ class EnvironmentTally:
 
 @dataclass(frozen=True, slots=True)
 class ApprovalTally:
+    """The Approvals of one change request, counted."""
+
     votes: tuple[Vote, ...]
+    """The approvals that count, the earliest first."""
     required: int
     environments: tuple[EnvironmentTally, ...]
     invalid: Mapping[str, str]
     """Why each invalid approval does not count, by its name."""
     rejection: Approval | None
     eligible: tuple[str, ...]
+    """The Reviewers who may approve, including those who already have."""
     quorum_at: datetime | None
+    """When the request was approved or confirmed. Until then it is None, like `usable_until`."""
     usable_until: datetime | None
-    """None until the quorum is reached."""
     confirmer: str = ""
     """The Reviewer who may confirm the request alone, by touching their key."""
     confirmation: Vote | None = None
-    """The requester's own confirmation, if they have given it."""
+    """The requester's own confirmation, unless reviewers reached the quorum after it."""
 
     @property
     def approvals_and_self_confirmation(self) -> tuple[Vote, ...]:
         """All votes that count: other people's approvals, and the requester's own confirmation."""
-        return (*self.votes, self.confirmation) if self.confirmation else self.votes
+        if self.confirmation is None:
+            return self.votes
+        return (*self.votes, self.confirmation)
 
     @property
     def remaining_reviewers(self) -> tuple[str, ...]:
@@ -137,503 +125,215 @@ def evaluate_change_request(
     now: datetime,
     *,
     environments: Iterable[ProtectedEnvironment] = (),
-    who: Agent | Human | Machine | None = None,
+    who: Actor | None = None,
     losses: Losses | None = None,
 ) -> RequestState:
     """The state of the change request at `now`.
 
-    `environments` are those that apply now, and `actor` sends the admission request now. `losses`
+    `environments` are those that apply now, and `who` sends the admission request now. `losses`
     is None if they were not recounted.
     """
-    result = count_approvals(request, snapshot, environments=environments, who=who, now=now)
-    if result.rejection is not None:
-        return RequestState(
-            RequestPhase.REJECTED, result, f"{result.rejection.reviewer} rejected it"
-        )
+    tally = count_approvals(request, snapshot, environments=environments, who=who, now=now)
+
+    def end(why: str) -> RequestState:
+        return RequestState(RequestPhase.ENDED, tally, why)
+
+    if tally.rejection is not None:
+        return RequestState(RequestPhase.REJECTED, tally, f"{tally.rejection.reviewer} rejected it")
     if request.withdrawn_by:
-        return RequestState(
-            RequestPhase.ENDED, result, f"it was withdrawn by {request.withdrawn_by}"
-        )
+        return end(f"it was withdrawn by {request.withdrawn_by}")
     if request.expiry_reason == REASON_TARGET_CHANGED:
-        return RequestState(RequestPhase.ENDED, result, "its target object was changed")
+        return end("its target object was changed")
     if request.undone:
-        return RequestState(RequestPhase.ENDED, result, "the change was undone")
+        return end("the change was undone")
     if request.executed and request.operation != Operation.DELETE:
-        return RequestState(RequestPhase.ENDED, result, "the change was made")
+        return end("the change was made")
     if losses is not None and losses.exceed_approved_losses(request.losses):
-        return RequestState(
-            RequestPhase.ENDED, result, "the deletion would now destroy more than was approved"
-        )
+        return end("the deletion would now destroy more than was approved")
     if now >= request.expires_at:
-        return RequestState(
-            RequestPhase.ENDED, result, f"it expired at {format_timestamp(request.expires_at)}"
-        )
-    if result.usable_until is None:
-        return RequestState(RequestPhase.PENDING, result)
-    if now >= result.usable_until:
-        return RequestState(
-            RequestPhase.ENDED,
-            result,
-            f"it was approved, but not used before {format_timestamp(result.usable_until)}",
-        )
-    return RequestState(RequestPhase.USABLE, result)
+        return end(f"it expired at {format_timestamp(request.expires_at)}")
+    if tally.usable_until is None:
+        return RequestState(RequestPhase.PENDING, tally)
+    if now >= tally.usable_until:
+        return end(f"it was approved, but not used before {format_timestamp(tally.usable_until)}")
+    return RequestState(RequestPhase.USABLE, tally)
 
 
 def count_approvals(
     request: ChangeRequest,
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     *,
     now: datetime,
     environments: Iterable[ProtectedEnvironment] = (),
-    who: Agent | Human | Machine | None = None,
+    who: Actor | None = None,
 ) -> ApprovalTally:
-    """Counts the approvals of a change request: one per person, each verified against the current
-    keys.
-    """
-    barred_people = _find_ineligible_approvers(request, cluster_state, who)
-    quorum_environments = _collect_environments_needing_quorum(request, cluster_state, environments)
-    approvals = sorted(
-        cluster_state.approvals.get(request.meta.name, ()), key=_get_creation_sort_key
-    )
-    votes: dict[str, Vote] = {}
-    # Keyed by normalized username, because one person may have two Reviewers
-    signed: dict[str, str] = {}
-    keys: set[bytes] = set()
-    rejection, invalid_approvals = _find_valid_rejection(
-        approvals, request, cluster_state, quorum_environments, now
-    )
-    for approval in approvals[:MAX_APPROVALS]:
-        if approval.verdict is not ReviewerVerdict.APPROVE:
-            continue
-        usernames = _get_reviewer_usernames(approval.reviewer, cluster_state)
-        if before := next((signed[username] for username in usernames if username in signed), ""):
-            invalid_approvals[approval.meta.name] = (
-                f"{before} has already approved, and each person counts once. Ask another reviewer."
-            )
-            continue
-        try:
-            vote, key = _verify_approval(approval, request, cluster_state, barred_people, now)
-            _check_counts_for_any_environment(vote, quorum_environments, cluster_state)
-        except ApprovalRefused as refusal:
-            invalid_approvals[approval.meta.name] = str(refusal)
-            continue
-        if key in keys:
-            invalid_approvals[approval.meta.name] = (
-                f"The key {vote.key} of {vote.reviewer} was already used by another reviewer, and each key counts once. Use a key of your own."
-            )
-            continue
-        keys.add(key)
-        votes[approval.reviewer] = vote
-        signed |= dict.fromkeys(usernames, approval.reviewer)
-    more = _count_extra_approvals_required(request, cluster_state, who)
-    tallies = tuple(
-        _count_approvals_for_environment(environment, tuple(votes.values()), cluster_state, more)
-        for environment in quorum_environments
-    )
+    """Count the Approvals of a change request. The arguments are as for `evaluate_change_request`."""
+    approvers = find_approvers(request, snapshot, environments, who)
+    approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_get_creation_order)
+
+    # 1. Verify the rejections and the approvals.
+    rejection, invalid_rejections = _find_rejection(approvals, approvers, now)
+    votes, invalid_approvals = _collect_votes(approvals[:MAX_APPROVALS], approvers, now)
+
+    # 2. Each environment needs its own quorum, and the request the number that it has recorded.
+    extra = int(_needs_extra_approval(request, snapshot, who))
+    tallies = tuple(_count_for(each, votes, approvers, extra) for each in approvers.environments)
     required = max([request.required, *(each.required for each in tallies)])
-    by = find_reviewer_who_may_self_confirm(request, quorum_environments, cluster_state, now, who)
+    quorum_at = _find_quorum_time(votes, required, tallies)
+
+    # 3. A confirmation takes the place of the quorum. If there are both, only the later one is
+    # kept, because the time to make the change runs from it.
+    confirmer = find_confirmer_of_request(request, approvers.environments, snapshot, now, who)
     confirmation = find_valid_self_confirmation(
-        request, by, quorum_environments, cluster_state, now
+        request, confirmer, approvers.environments, snapshot, now
     )
-    quorum_at = _find_when_quorum_was_reached(tuple(votes.values()), required, tallies)
     if confirmation and quorum_at and quorum_at > confirmation.at:
-        # Count from the later of the requester's own confirmation and the reviewers' quorum,
-        # because the later one stays valid longer.
         confirmation = None
-    elif confirmation:
+    if confirmation:
         quorum_at = confirmation.at
-    window = min((each.use_within for each in tallies), default=timedelta(hours=1))
-    window = min(window, timedelta(hours=1)) if request.target.is_service_account_access else window
-    if request.target.resource == CLOUD_LOGIN_RESOURCE:
-        window = min(
-            (
-                each.use_within
-                for each in find_protected_cloud_accounts(
-                    request.target.namespace, request.target.name, cluster_state
-                )
-            ),
-            default=window,
-        )
+
+    # 4. The change must be made soon after that.
+    usable_until = None
+    if quorum_at:
+        use_within = _compute_use_within(request, snapshot, tallies)
+        usable_until = min(request.expires_at, quorum_at + use_within)
+
     return ApprovalTally(
-        votes=tuple(votes.values()),
+        votes=votes,
         required=required,
         environments=tallies,
-        invalid=invalid_approvals,
+        invalid=invalid_rejections | invalid_approvals,
         rejection=rejection,
-        eligible=_list_eligible_reviewers(
-            request, cluster_state, barred_people, quorum_environments
-        ),
+        eligible=approvers.list_eligible(),
         quorum_at=quorum_at,
-        usable_until=min(request.expires_at, quorum_at + window) if quorum_at else None,
-        confirmer=by.meta.name if by else "",
+        usable_until=usable_until,
+        confirmer=confirmer.meta.name if confirmer else "",
         confirmation=confirmation,
     )
 
 
-def _find_valid_rejection(
-    approvals: Iterable[Approval],
-    request: ChangeRequest,
-    snapshot: Snapshot,
-    environments: tuple[ProtectedEnvironment, ...],
-    now: datetime,
+def _find_rejection(
+    approvals: Sequence[Approval], approvers: Approvers, now: datetime
 ) -> tuple[Approval | None, dict[str, str]]:
     """The first rejection that counts, and why those before it do not.
 
     The webhook may not have seen a rejection (policies/revocations.py). Once it or the operator has
     verified one, it stays valid, whatever happens to the reviewer's keys.
     """
+    request = approvers.request
     invalid: dict[str, str] = {}
     for approval in approvals:
         if approval.verdict is not ReviewerVerdict.REJECT:
             continue
         if approval.counted or compute_rejection_digest(approval) == request.verified_rejection:
             return approval, invalid
+        # Without the current requester: a rejection holds, whoever retries the change.
+        rejecters = find_approvers(request, approvers.snapshot, approvers.environments)
         try:
-            barred = _find_ineligible_approvers(request, snapshot, None)
-            vote, _ = _verify_approval(approval, request, snapshot, barred, now)
-            _check_counts_for_any_environment(vote, environments, snapshot)
-        except ApprovalRefused as refusal:
-            invalid[approval.meta.name] = str(refusal)
+            rejecters.verify(approval, now)
+        except ApprovalRefused as error:
+            invalid[approval.meta.name] = str(error)
         else:
             return approval, invalid
     return None, invalid
 
 
-def validate_new_approval(
-    approval: Approval,
-    request: ChangeRequest | None,
-    creator: UserInfo,
-    cluster_state: Snapshot,
-    now: datetime,
-) -> Vote:
-    """Checks that this API user may create this Approval now.
-
-    Raises ApprovalRefused with the exact reason.
-
-    This check only gives early feedback. Every decision verifies the signature again (invariant 4).
-    """
-    # 1. The change request must exist, and be unchanged and open.
-    if request is None:
-        raise ApprovalRefused(
-            ApprovalFault.NO_REQUEST,
-            f"There is no change request {approval.change_request!r}. Copy the name from the denial, or list the names with: kubectl get changerequests",
-        )
-    statement = rebuild_request_text_to_verify(request, cluster_state)
-    # 2. The reviewer must create the Approval themselves.
-    check_approval_creator(approval, creator, cluster_state)
-    # 3. The reviewer must be allowed to approve for this requester.
-    reviewer = cluster_state.reviewers.get(approval.reviewer)
-    confirms, current_environments = (
-        approval.verdict is ReviewerVerdict.CONFIRM,
-        find_current_environments(request, cluster_state),
-    )
-    quorum_environments = _collect_environments_needing_quorum(
-        request, cluster_state, current_environments
-    )
-    if confirms:
-        reviewer = check_reviewer_may_self_confirm(
-            approval.reviewer,
-            find_reviewer_who_may_self_confirm(request, quorum_environments, cluster_state, now),
-            request,
-            now,
-        )
-    else:
-        check_reviewer_may_approve(
-            approval.reviewer,
-            reviewer,
-            request,
-            cluster_state,
-            _find_ineligible_approvers(request, cluster_state, None),
-        )
-    assert reviewer is not None
-    # 4. The signature must be valid, and made with a currently registered key.
-    try:
-        key, public = verify_approval_signature(
-            approval, reviewer, statement, now, cluster_state.page
-        )
-    except ApprovalRefused as refused:
-        if refused.signature != SignatureFault.BAD_SIGNATURE:
-            raise
-        if approval.statements:
-            why = diagnosis.explain_list_signature_mismatch(request)
-        else:
-            why = diagnosis.explain_signature_mismatch(
-                parse_signature(approval.signature), request, cluster_state.requests.values()
+def _collect_votes(
+    approvals: Sequence[Approval], approvers: Approvers, now: datetime
+) -> tuple[tuple[Vote, ...], dict[str, str]]:
+    """The approvals that count, one per person and per key, and why the others do not."""
+    votes: dict[str, Vote] = {}  # by the name of the Reviewer
+    invalid: dict[str, str] = {}
+    counted_as: dict[str, str] = {}  # for each username, the Reviewer whose vote has counted
+    used_keys: set[bytes] = set()
+    for approval in approvals:
+        if approval.verdict is not ReviewerVerdict.APPROVE:
+            continue
+        usernames = approvers.get_usernames(approval.reviewer)
+        if earlier := [counted_as[each] for each in usernames if each in counted_as]:
+            invalid[approval.meta.name] = (
+                f"{earlier[0]} has already approved, and each person counts once. Ask another reviewer."
             )
-        raise ApprovalRefused(refused.fault, why, signature=refused.signature) from refused
-    if is_web_ui_account(creator, cluster_state) and not public.site:
-        raise ApprovalRefused(
-            ApprovalFault.SERVICE_ACCOUNT,
-            f"The web UI accepts only passkeys, and the key {key.name} is not one. Use kubectl countersign approve with this key.",
-        )
-    vote = Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, now)
-    # 5. The approval must count for at least one environment.
-    if not confirms:
-        _check_counts_for_any_environment(vote, quorum_environments, cluster_state)
-    elif not is_key_type_accepted(quorum_environments, is_hardware_key=vote.hardware):
-        raise _build_hardware_key_error(vote)
-    # 6. The change request must not have been rejected or have ended.
-    state = evaluate_change_request(request, cluster_state, now, environments=current_environments)
-    if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
-        raise ApprovalRefused(
-            ApprovalFault.ENDED,
-            f"The change request {request.meta.name} has ended: {state.why}. If the change is still needed, its requester must run the command again, which creates a new change request.",
-        )
-    later = max(
-        cluster_state.rounds.get(compute_requested_change_digest(request), ()),
-        key=lambda each: each.round,
-        default=request,
-    )
-    if later.round > request.round:
-        raise ApprovalRefused(
-            ApprovalFault.ENDED,
-            f"The change request {request.meta.name} has ended. Review the one that replaces it: {later.meta.name}.",
-        )
-    # 7. The approval must come from a reviewer who has not been counted yet.
-    if approval.verdict is ReviewerVerdict.APPROVE:
-        before = next(
-            (
-                vote
-                for vote in state.tally.votes
-                if not reviewer.known_as.isdisjoint(
-                    _get_reviewer_usernames(vote.reviewer, cluster_state)
-                )
-            ),
-            None,
-        )
-        _check_approval_is_not_duplicate(
-            before, request, len(cluster_state.approvals.get(request.meta.name, ()))
-        )
-    return vote
+            continue
+        try:
+            vote, key = approvers.verify(approval, now)
+        except ApprovalRefused as error:
+            invalid[approval.meta.name] = str(error)
+            continue
+        if key in used_keys:
+            invalid[approval.meta.name] = (
+                f"The key {vote.key} of {vote.reviewer} was already used by another reviewer, and each key counts once. Use a key of your own."
+            )
+            continue
+        votes[approval.reviewer] = vote
+        counted_as |= dict.fromkeys(usernames, approval.reviewer)
+        used_keys.add(key)
+    return tuple(votes.values()), invalid
 
 
-def _check_approval_is_not_duplicate(
-    previous_vote: Vote | None, request: ChangeRequest, approval_count: int
-) -> None:
-    """`previous_vote` is this person's earlier vote, if there is one."""
-    if previous_vote is not None:
-        raise ApprovalRefused(
-            ApprovalFault.AGAIN,
-            f"{previous_vote.reviewer} has already approved {request.meta.name} ({previous_vote.approval}), and each person counts once. To revoke the approval, reject the change request.",
-        )
-    if approval_count >= MAX_APPROVALS:
-        raise ApprovalRefused(
-            ApprovalFault.CROWDED,
-            f"{request.meta.name} has {approval_count} Approvals, which is the limit. Reject it; the requester can then create a new change request.",
-        )
+def _needs_extra_approval(request: ChangeRequest, snapshot: Snapshot, who: Actor | None) -> bool:
+    """Whether the requester is a machine, or uses a username that no Reviewer has.
+
+    The person behind such an account, for example a shared admin account, might be one of the
+    approvers (invariant 3).
+    """
+    if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
+        return True
+    requester = request.requester
+    if not requester.agents:
+        return not any(requester.username in each.usernames for each in snapshot.reviewers.values())
+    if isinstance(who, Agent):
+        requester = Requester(who.username, who.key, sponsors=who.sponsors)
+    return uses_unregistered_human_username(requester, snapshot)
 
 
-def _get_reviewer_usernames(reviewer: str, cluster_state: Snapshot) -> frozenset[str]:
-    person = cluster_state.reviewers.get(reviewer)
-    return person.known_as if person else frozenset()
-
-
-def _verify_approval(
-    approval: Approval,
-    request: ChangeRequest,
-    cluster_state: Snapshot,
-    ineligible_approvers: frozenset[str],
-    now: datetime,
-) -> tuple[Vote, bytes]:
-    """Returns the approval's vote, and the public key that signed it."""
-    created = approval.meta.created
-    if created is None or created > request.expires_at:
-        raise ApprovalRefused(
-            ApprovalFault.LATE,
-            f"The Approval was created after the change request expired ({format_timestamp(request.expires_at)}). The requester must run the command again to create a new one.",
-        )
-    statement = rebuild_request_text_to_verify(request, cluster_state)
-    reviewer = cluster_state.reviewers.get(approval.reviewer)
-    check_reviewer_may_approve(
-        approval.reviewer, reviewer, request, cluster_state, ineligible_approvers
-    )
-    assert reviewer is not None
-    key, public = verify_approval_signature(approval, reviewer, statement, now, cluster_state.page)
-    return Vote(
-        approval.meta.name, reviewer.meta.name, key.name, public.hardware, created
-    ), public.blob
-
-
-def _check_counts_for_any_environment(
-    vote: Vote, environments: tuple[ProtectedEnvironment, ...], cluster_state: Snapshot
-) -> None:
-    if not environments or any(
-        _is_vote_valid_for_environment(vote, environment, cluster_state)
-        for environment in environments
-    ):
-        return
-    if not any(
-        _is_in_approving_team(vote.reviewer, environment, cluster_state)
-        for environment in environments
-    ):
-        teams = sorted(
-            {team for environment in environments for team in environment.approvals.teams}
-        )
-        raise ApprovalRefused(
-            ApprovalFault.WRONG_TEAM,
-            f"{vote.reviewer} is in none of the teams that may approve this change: {', '.join(teams)}. Ask a member of one of them.",
-        )
-    raise _build_hardware_key_error(vote)
-
-
-def _build_hardware_key_error(vote: Vote) -> ApprovalRefused:
-    return ApprovalRefused(
-        ApprovalFault.SOFTWARE_KEY,
-        f"This environment accepts only SSH hardware keys (sk-…), and the key {vote.key} is not one. Approve in a terminal, with a hardware key.",
-    )
-
-
-def _collect_environments_needing_quorum(
-    request: ChangeRequest, cluster_state: Snapshot, environments: Iterable[ProtectedEnvironment]
-) -> tuple[ProtectedEnvironment, ...]:
-    """The environments that match now, and those that the request names and that still exist."""
-    by_name = {environment.meta.name: environment for environment in environments}
-    for name in request.environments:
-        if name in cluster_state.environments:
-            by_name.setdefault(name, cluster_state.environments[name])
-    return tuple(by_name[name] for name in sorted(by_name))
-
-
-def _count_approvals_for_environment(
-    environment: ProtectedEnvironment,
-    votes: tuple[Vote, ...],
-    cluster_state: Snapshot,
-    extra_approvals_required: int,
+def _count_for(
+    environment: ProtectedEnvironment, votes: Sequence[Vote], approvers: Approvers, extra: int
 ) -> EnvironmentTally:
-    counting = tuple(
-        vote for vote in votes if _is_vote_valid_for_environment(vote, environment, cluster_state)
-    )
-    required = environment.approvals.required + extra_approvals_required
-    quorum_at = counting[required - 1].at if len(counting) >= required else None
+    counting = tuple(vote for vote in votes if approvers.counts_for(vote, environment))
+    required = environment.approvals.required + extra
+    quorum_at = None
+    if len(counting) >= required:
+        quorum_at = counting[required - 1].at
     return EnvironmentTally(
         environment.meta.name, required, counting, quorum_at, environment.approvals.use_within
     )
 
 
-def _is_vote_valid_for_environment(
-    vote: Vote, environment: ProtectedEnvironment, cluster_state: Snapshot
-) -> bool:
-    return _is_in_approving_team(vote.reviewer, environment, cluster_state) and (
-        vote.hardware or not environment.approvals.hardware_keys_only
-    )
-
-
-def _is_in_approving_team(
-    reviewer: str, environment: ProtectedEnvironment, cluster_state: Snapshot
-) -> bool:
-    teams = environment.approvals.teams
-    person = cluster_state.reviewers.get(reviewer)
-    return not teams or (person is not None and any(team in teams for team in person.teams))
-
-
-def _find_when_quorum_was_reached(
-    votes: tuple[Vote, ...],
-    required_approvals: int,
-    counts_per_environment: tuple[EnvironmentTally, ...],
+def _find_quorum_time(
+    votes: Sequence[Vote], required: int, tallies: Sequence[EnvironmentTally]
 ) -> datetime | None:
-    """The time when the last quorum was reached, among those of each environment and the overall
-    required number.
-    """
-    if len(votes) < required_approvals:
+    """When the request had `required` votes and the quorum of every environment, if it has."""
+    if len(votes) < required:
         return None
-    moments = [votes[required_approvals - 1].at]
-    for each in counts_per_environment:
+    moments = [votes[required - 1].at]
+    for each in tallies:
         if each.quorum_at is None:
             return None
         moments.append(each.quorum_at)
     return max(moments)
 
 
-def _count_extra_approvals_required(
-    request: ChangeRequest, cluster_state: Snapshot, actor: Agent | Human | Machine | None
-) -> int:
-    """Returns 1 for a machine or an unregistered human, such as a shared admin account, and
-    otherwise 0. The person behind such an account might be one of the approvers (invariant 3).
+def _compute_use_within(
+    request: ChangeRequest, snapshot: Snapshot, tallies: Sequence[EnvironmentTally]
+) -> timedelta:
+    """How long an approval can be used: the shortest `useWithin` of its environments.
+
+    A cloud account has its own `useWithin`. Access to a ServiceAccount lasts an hour at most.
     """
-    if isinstance(actor, Machine) or (isinstance(actor, Human) and not actor.reviewer):
-        return 1
-    if request.requester.agents:
-        asking = (
-            Requester(actor.username, actor.key, sponsors=actor.sponsors)
-            if isinstance(actor, Agent)
-            else request.requester
-        )
-        return int(uses_unregistered_human_username(asking, cluster_state))
-    return (
-        0
-        if any(
-            request.requester.username in reviewer.usernames
-            for reviewer in cluster_state.reviewers.values()
-        )
-        else 1
-    )
+    target = request.target
+    if target.resource == CLOUD_LOGIN_RESOURCE:
+        accounts = find_protected_cloud_accounts(target.namespace, target.name, snapshot)
+        if accounts:
+            return min(each.use_within for each in accounts)
+    shortest = min((each.use_within for each in tallies), default=timedelta(hours=1))
+    if target.is_service_account_access:
+        return min(shortest, timedelta(hours=1))
+    return shortest
 
 
-def _find_ineligible_approvers(
-    request: ChangeRequest, cluster_state: Snapshot, actor: Agent | Human | Machine | None
-) -> frozenset[str]:
-    """The normalized names of those who may not approve: the sponsors at request time and now, and
-    the current requester.
-
-    Their other names are included, because one person may have two Reviewers.
-    """
-    barred = frozenset(
-        map(
-            casefold_username,
-            (
-                *request.requester.sponsors,
-                *find_current_sponsors(request, cluster_state),
-                *_list_requester_and_sponsors(actor),
-            ),
-        )
-    )
-    people = barred | {casefold_username(request.requester.username)}
-    theirs = (
-        each.known_as
-        for each in cluster_state.reviewers.values()
-        if each.meta.name in barred or not people.isdisjoint(each.known_as)
-    )
-    return barred.union(*theirs)
-
-
-def _list_requester_and_sponsors(actor: Agent | Human | Machine | None) -> tuple[str, ...]:
-    """The names of the current requester and its sponsors.
-
-    They may differ from the original requester's, because agents that match by globs or groups
-    share an act.
-    """
-    match actor:
-        case Agent(username=username, sponsors=sponsors):
-            return (username, *sponsors)
-        case Human(username=username) | Machine(username=username):
-            return (username,)
-        case None:
-            return ()
-
-
-def _list_eligible_reviewers(
-    request: ChangeRequest,
-    cluster_state: Snapshot,
-    ineligible_approvers: frozenset[str],
-    environments: tuple[ProtectedEnvironment, ...],
-) -> tuple[str, ...]:
-    names = []
-    for name, reviewer in sorted(cluster_state.reviewers.items()):
-        try:
-            check_reviewer_may_approve(name, reviewer, request, cluster_state, ineligible_approvers)
-        except ApprovalRefused:
-            continue
-        if reviewer.keys and (
-            not environments
-            or any(
-                _is_in_approving_team(name, environment, cluster_state)
-                for environment in environments
-            )
-        ):
-            names.append(name)
-    return tuple(names)
-
-
-def _get_creation_sort_key(approval: Approval) -> tuple[float, str]:
-    created = approval.meta.created
-    return (created.timestamp() if created else float("inf"), approval.meta.name)
+def _get_creation_order(approval: Approval) -> tuple[float, str]:
+    """A sort key. An Approval that is not stored yet comes last."""
+    if approval.meta.created is None:
+        return float("inf"), approval.meta.name
+    return approval.meta.created.timestamp(), approval.meta.name

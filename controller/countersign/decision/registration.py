@@ -10,7 +10,7 @@ from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.snapshot import Snapshot
 
 
-def do_new_reviewers_need_approval(cluster_state: Snapshot, now: datetime) -> bool:
+def do_new_reviewers_need_approval(snapshot: Snapshot, now: datetime) -> bool:
     """Whether new Reviewers and keys require approval. That is so in three cases:
 
     1. The environment `default` says so.
@@ -24,26 +24,23 @@ def do_new_reviewers_need_approval(cluster_state: Snapshot, now: datetime) -> bo
     With fewer reviewers, an admin who is not a Reviewer could register nobody, because their
     requests need one extra approval (quorum.py).
     """
-    default = cluster_state.default_environment
+    default = snapshot.default_environment
     if default is None or default.registration is Registration.CLOSED:
         return True
-    return any(
-        was_approved(request, cluster_state) for request in cluster_state.requests.values()
-    ) and all(
-        len(list_available_approvers(environment, cluster_state, now))
-        > environment.approvals.required
-        for environment in cluster_state.environments.values()
+    return any(was_approved(request, snapshot) for request in snapshot.requests.values()) and all(
+        len(list_available_approvers(environment, snapshot, now)) > environment.approvals.required
+        for environment in snapshot.environments.values()
     )
 
 
-def was_approved(request: ChangeRequest, cluster_state: Snapshot) -> bool:
+def was_approved(request: ChangeRequest, snapshot: Snapshot) -> bool:
     """Whether enough reviewers have ever approved the change request.
 
     Their keys may have changed since, but each Approval was verified when it was created.
     """
     signed = {
         approval.reviewer
-        for approval in cluster_state.approvals.get(request.meta.name, ())
+        for approval in snapshot.approvals.get(request.meta.name, ())
         if approval.verdict is ReviewerVerdict.APPROVE
     }
     return len(signed) >= request.required

@@ -62,5 +62,5 @@ class AdmissionAnswer:
     warnings: tuple[str, ...] = ()
     audit: Mapping[str, str] = field(default_factory=dict)
     """Audit annotations."""
-    chain: Mapping[str, object] = field(default_factory=dict)
+    log_fields: Mapping[str, object] = field(default_factory=dict)
     """Additional fields for the decision log's record."""

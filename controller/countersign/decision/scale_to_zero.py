@@ -24,7 +24,7 @@ _ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas
 
 
 def match_earlier_workload_deletion_request(
-    deletion: Deletion, request: Request, requester_key: str, cluster_state: Snapshot, now: datetime
+    deletion: Deletion, request: Request, requester_key: str, snapshot: Snapshot, now: datetime
 ) -> Deletion:
     """The workload's deletion as this requester requested it earlier, regardless of the current
     replica count. If the request scales to zero, the result includes that change.
@@ -35,7 +35,7 @@ def match_earlier_workload_deletion_request(
     earlier = (
         replace(each.change, lines=())
         for each in reversed(
-            cluster_state.queues.list_unexpired(build_requester_queue_key(requester_key), now)
+            snapshot.queues.list_unexpired(build_requester_queue_key(requester_key), now)
         )
         if each.operation == Operation.DELETE
         and not each.is_triggered_deletion
@@ -55,7 +55,7 @@ def match_earlier_workload_deletion_request(
     return replace(
         deletion,
         change=next(earlier, Change(compute_deletion_digest(live), replicas=count)),
-        stop=stop,
+        scale_to_zero=stop,
     )
 
 

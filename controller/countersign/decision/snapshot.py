@@ -68,7 +68,7 @@ class Snapshot:
     queues: RequestQueues = field(default_factory=RequestQueues)
     """The change requests, indexed by requester."""
     namespaces: Mapping[str, Namespace] = field(default_factory=dict)
-    page: WebUiConfig | None = None
+    web_ui: WebUiConfig | None = None
     directory: ActorDirectory = field(init=False, repr=False, compare=False)
     covering: EnvironmentIndex = field(init=False, repr=False, compare=False)
 

@@ -40,12 +40,12 @@ Countersign cannot retain this data.
 """
 
 
-def get_retention_period(request: ChangeRequest, cluster_state: Snapshot) -> timedelta:
+def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
     """The longest `keepDeleted` of the environments that require approval for the change; zero if
     they retain nothing.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace, who = cluster_state.namespaces.get(name), identify_requester(request, cluster_state)
+    namespace, who = snapshot.namespaces.get(name), identify_requester(request, snapshot)
 
     def requires_approval(environment: ProtectedEnvironment) -> bool:
         if environment.meta.name in request.environments:
@@ -55,28 +55,34 @@ def get_retention_period(request: ChangeRequest, cluster_state: Snapshot) -> tim
 
     holding = (
         each
-        for each in cluster_state.environments.values()
+        for each in snapshot.environments.values()
         if each.mode is Mode.ENFORCE and requires_approval(each)
     )
     return max((each.keep_deleted for each in holding), default=timedelta())
 
 
-def get_creator_grace_and_retention_periods(
-    environments: Iterable[ProtectedEnvironment],
-) -> tuple[timedelta, timedelta]:
-    """How long a volume may count as own work, and how long it is retained after that.
+def get_own_work_period(environments: Iterable[ProtectedEnvironment]) -> timedelta:
+    """How long a volume may count as own work."""
+    periods = (_get_own_work_period_of_volumes(each) for each in environments)
+    return max(periods, default=timedelta())
 
-    The second period is shorter than `keepDeleted`, because the disks of preview environments cost
-    money.
+
+def get_own_work_retention(environments: Iterable[ProtectedEnvironment]) -> timedelta:
+    """How long a volume is retained after `get_own_work_period` has passed.
+
+    It is at most `ownWork`, even if `keepDeleted` is longer, because the disks of preview
+    environments cost money.
     """
-    times = [
-        (each.own_work, min(each.own_work, each.keep_deleted))
-        for each in environments
-        if each.own_work and each.mode is Mode.ENFORCE and each.protect is Protect.EVERYTHING
-    ]
-    return max((free for free, _ in times), default=timedelta()), max(
-        (retention for _, retention in times), default=timedelta()
+    periods = (
+        min(_get_own_work_period_of_volumes(each), each.keep_deleted) for each in environments
     )
+    return max(periods, default=timedelta())
+
+
+def _get_own_work_period_of_volumes(environment: ProtectedEnvironment) -> timedelta:
+    if environment.mode is Mode.ENFORCE and environment.protect is Protect.EVERYTHING:
+        return environment.own_work or timedelta()
+    return timedelta()
 
 
 def has_cascading_deletions(kind: GroupResource) -> bool:

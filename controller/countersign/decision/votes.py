@@ -16,7 +16,7 @@ from typing import Final
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval, ChangeRequest, Requester, Reviewer, ReviewerKey
 from countersign.api.usernames import casefold_username
-from countersign.decision.identify import Agent, Human, Machine, is_machine_username
+from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.passkeys import WebUiConfig, check_passkey_host
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -92,11 +92,11 @@ class Vote:
     at: datetime
 
 
-def rebuild_request_text_to_verify(request: ChangeRequest, cluster_state: Snapshot) -> bytes:
+def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
     """Rebuilds the statement from the change request's fields, and returns the bytes that
     signatures are verified against. Raises ApprovalRefused.
     """
-    if request.cluster.uid != cluster_state.cluster.uid:
+    if request.cluster.uid != snapshot.cluster.uid:
         raise ApprovalRefused(
             ApprovalFault.OTHER_CLUSTER,
             f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here. Check your context, and tell your platform team if it is the right one.",
@@ -110,17 +110,17 @@ def rebuild_request_text_to_verify(request: ChangeRequest, cluster_state: Snapsh
     return rebuilt.encode("ascii")
 
 
-def check_approval_creator(approval: Approval, creator: UserInfo, cluster_state: Snapshot) -> None:
+def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
     """An Approval must be created by its reviewer, or by the web UI, which may send only what a
     passkey has signed (`quorum.validate_new_approval`).
     """
-    match cluster_state.directory.identify_user(creator):
+    match snapshot.directory.identify_user(creator):
         case Agent():
             raise ApprovalRefused(
                 ApprovalFault.AGENT,
                 "Agents cannot create Approvals, even with a valid signature. The reviewer has to create the Approval.",
             )
-        case Machine() if is_web_ui_account(creator, cluster_state):
+        case Machine() if is_web_ui_account(creator, snapshot):
             return
         case Machine():
             raise ApprovalRefused(
@@ -131,7 +131,7 @@ def check_approval_creator(approval: Approval, creator: UserInfo, cluster_state:
             known = next(
                 (
                     name
-                    for name, each in cluster_state.reviewers.items()
+                    for name, each in snapshot.reviewers.items()
                     if casefold_username(username) in each.known_as
                 ),
                 "",
@@ -159,47 +159,8 @@ def compute_rejection_digest(rejection: Approval) -> str:
     return sha256(f"{rejection.reviewer}\n{rejection.signature}".encode()).hexdigest()
 
 
-def is_web_ui_account(creator: UserInfo, cluster_state: Snapshot) -> bool:
-    return cluster_state.page is not None and creator.username == cluster_state.page.username
-
-
-def check_reviewer_may_approve(
-    reviewer_name: str,
-    reviewer: Reviewer | None,
-    request: ChangeRequest,
-    cluster_state: Snapshot,
-    ineligible_approvers: frozenset[str],
-) -> None:
-    """The approver must be a second person, not just a second username (invariant 3).
-
-    `ineligible_approvers` holds normalized usernames and names of Reviewers.
-    """
-    if reviewer is None:
-        raise ApprovalRefused(
-            ApprovalFault.NO_REVIEWER,
-            f"There is no Reviewer {reviewer_name!r}. Find your Reviewer's name with: kubectl get reviewers",
-        )
-    if casefold_username(request.requester.username) in reviewer.known_as:
-        raise ApprovalRefused(
-            ApprovalFault.REQUESTER,
-            f"{reviewer_name} requested this change, and so cannot approve it. Ask another reviewer.",
-        )
-    if reviewer_name in ineligible_approvers or reviewer.known_as & ineligible_approvers:
-        raise ApprovalRefused(
-            ApprovalFault.SPONSOR,
-            f"{reviewer_name} is a sponsor of the requesting agent ({request.requester.username}), and so cannot approve its changes. Ask another reviewer. A sponsor is a person who runs the agent.",
-        )
-    for username in reviewer.usernames:
-        if isinstance(cluster_state.directory.identify_username(username), Agent):
-            raise ApprovalRefused(
-                ApprovalFault.AGENT,
-                f"{reviewer_name} has the username {username}, which belongs to an agent. Agents cannot be reviewers: use a person's username.",
-            )
-        if is_machine_username(username) or is_machine_username(casefold_username(username)):
-            raise ApprovalRefused(
-                ApprovalFault.SERVICE_ACCOUNT,
-                f"{reviewer_name} has the username {username}, which does not belong to a person. Remove it from that Reviewer.",
-            )
+def is_web_ui_account(creator: UserInfo, snapshot: Snapshot) -> bool:
+    return snapshot.web_ui is not None and creator.username == snapshot.web_ui.username
 
 
 def verify_approval_signature(
@@ -302,23 +263,7 @@ def try_parse_public_key(line: str) -> PublicKey | None:
         return None
 
 
-def find_current_sponsors(request: ChangeRequest, cluster_state: Snapshot) -> frozenset[str]:
-    """The current sponsors of every AgentIdentity that the request names or that its username
-    matches.
-    """
-    sponsors: set[str] = set()
-    for name in request.requester.agents:
-        if identity := cluster_state.identities.get(name):
-            sponsors.update(identity.sponsors)
-    match cluster_state.directory.identify_username(request.requester.username):
-        case Agent(sponsors=more):
-            sponsors.update(more)
-        case Human() | Machine():
-            pass
-    return frozenset(sponsors)
-
-
-def uses_unregistered_human_username(requester: Requester, cluster_state: Snapshot) -> bool:
+def uses_unregistered_human_username(requester: Requester, snapshot: Snapshot) -> bool:
     """Whether an agent makes requests under its sponsor's username, and no Reviewer has that
     username.
 
@@ -326,5 +271,5 @@ def uses_unregistered_human_username(requester: Requester, cluster_state: Snapsh
     """
     name = requester.username
     return name in requester.sponsors and not any(
-        name in reviewer.usernames for reviewer in cluster_state.reviewers.values()
+        name in reviewer.usernames for reviewer in snapshot.reviewers.values()
     )

@@ -56,14 +56,14 @@ def build_decision_record(
 ) -> dict[str, object]:
     """The log record of one admission response.
 
-    `answer.chain` adds the decision's context: agents, sponsors, reviewers, environments,
+    `answer.log_fields` adds the decision's context: agents, sponsors, reviewers, environments,
     changeRequest, approvals.
 
     Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can
     forge them.
     """
     return {
-        **admission_response.chain,
+        **admission_response.log_fields,
         **_build_request_fields(request, now),
         "decision": "Allow" if admission_response.allowed else "Refuse",
         "reason": admission_response.reason.value,

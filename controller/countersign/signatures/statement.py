@@ -70,7 +70,7 @@ class Act:
         )
         return hash_canonical_json([self.cluster_uid, self.operation, *bound, self.requester_key])
 
-    def list_possible_change_request_names(self, attempt_number: int) -> Iterator[str]:
+    def list_request_names(self, attempt_number: int) -> Iterator[str]:
         """Yield the names that this round's change request may have.
 
         If another act already uses a name, the caller tries the next one.
@@ -93,14 +93,14 @@ class Act:
             yield f"{readable}-{digest[:digits]}"
 
 
-def compute_requested_change_digest(request: ChangeRequest) -> str:
+def compute_act_digest(request: ChangeRequest) -> str:
     """The digest of the act that a change request is about."""
     return Act.from_request(request).digest
 
 
-def list_valid_names_for_change_request(request: ChangeRequest) -> Iterator[str]:
+def list_request_names(request: ChangeRequest) -> Iterator[str]:
     """The names that this change request may have."""
-    return Act.from_request(request).list_possible_change_request_names(request.round)
+    return Act.from_request(request).list_request_names(request.round)
 
 
 def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:

@@ -29,12 +29,12 @@ from countersign.decision.coverage import (
     find_environments_with_cloud_account,
     select_applicable_environments,
 )
-from countersign.decision.decide import AllowVerdict, DenyVerdict
 from countersign.decision.emergency import is_break_glass_active
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
 from countersign.rbac.assess import build_service_account_user

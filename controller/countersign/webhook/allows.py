@@ -8,9 +8,10 @@ from typing import Final
 from countersign.api.types import Losses
 from countersign.cache.views import LiveReadResult
 from countersign.decision import denial
-from countersign.decision.decide import AllowVerdict, DenyVerdict, get_permanent_losses_of_change
+from countersign.decision.decide import get_permanent_losses
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
 from countersign.webhook.denials import deny_invalid_custom_resource, gather_denial_message_inputs
 from countersign.webhook.dependencies import StoreUnwritableError, WebhookDependencies
@@ -40,7 +41,7 @@ async def wait_until_history_can_record_deletion(
         dependencies.history is not None
         and needs_data_retention(evaluation)
         and await dependencies.history.wait_until_deletion_can_be_recorded(
-            request, evaluation.verdict.request, seconds
+            request, evaluation.verdict.change_request, seconds
         )
     )
 
@@ -74,7 +75,7 @@ async def build_allow_response(
     if answer.reason is Reason.AUDIT:
         return add_log_fields(
             answer,
-            {"losses": _serialize_data_losses(get_permanent_losses_of_change(evaluation.facts))},
+            {"losses": _serialize_data_losses(get_permanent_losses(evaluation.facts))},
             {},
         )
     return answer
@@ -93,15 +94,20 @@ async def _record_deletion_or_deny(
     context, history = gather_denial_message_inputs(request, evaluation.facts), dependencies.history
     try:
         if not unretained_volumes and (
-            history is None or await history.record_approved_deletion(request, verdict.request)
+            history is None
+            or await history.record_approved_deletion(request, verdict.change_request)
         ):
             return None
         response = denial.deny_until_volumes_are_retained(
-            context, verdict.request, unretained_volumes
+            context, verdict.change_request, unretained_volumes
         )
     except StoreUnwritableError as error:
-        response = denial.deny_because_history_is_unwritable(context, verdict.request, str(error))
-    denied = DenyVerdict(Reason.NOT_KEPT, verdict.environments, verdict.request, verdict.standing)
+        response = denial.deny_because_history_is_unwritable(
+            context, verdict.change_request, str(error)
+        )
+    denied = DenyVerdict(
+        Reason.NOT_KEPT, verdict.environments, verdict.change_request, verdict.state
+    )
     return add_audit_annotations_and_log_fields(
         request, evaluation.facts.snapshot, denied, answer=response
     )

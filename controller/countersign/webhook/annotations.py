@@ -4,17 +4,17 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from countersign.api.sentences import AUDITED
-from countersign.decision.decide import AllowVerdict, DenyVerdict, Verdict
 from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 
 
 def add_audit_annotations_and_log_fields(
     request: Request,
     cluster_state: Snapshot,
-    verdict: Verdict,
+    verdict: AllowVerdict | DenyVerdict,
     warnings: tuple[str, ...] = (),
     *,
     answer: AdmissionAnswer | None = None,
@@ -35,7 +35,7 @@ def add_audit_annotations_and_log_fields(
             *_build_treated_as_agent_warning(who, answer, dry_run=request.dry_run),
         ),
         audit={**answer.audit, **_build_audit_annotations(who, verdict, reason)},
-        chain={**answer.chain, **_build_decision_log_fields(who, verdict)},
+        log_fields={**answer.log_fields, **_build_decision_log_fields(who, verdict)},
     )
 
 
@@ -44,7 +44,9 @@ def add_log_fields(
 ) -> AdmissionAnswer:
     """The answer with more fields for the decision log and the audit log."""
     return replace(
-        answer, chain={**answer.chain, **log_fields}, audit={**answer.audit, **audit_annotations}
+        answer,
+        log_fields={**answer.log_fields, **log_fields},
+        audit={**answer.audit, **audit_annotations},
     )
 
 
@@ -72,7 +74,9 @@ def _build_treated_as_agent_warning(
     )
 
 
-def _build_audit_annotations(requester: Actor, verdict: Verdict, reason: Reason) -> dict[str, str]:
+def _build_audit_annotations(
+    requester: Actor, verdict: AllowVerdict | DenyVerdict, reason: Reason
+) -> dict[str, str]:
     pairs = {
         "decision": "allow" if isinstance(verdict, AllowVerdict) else "refuse",
         "reason": reason.value,
@@ -81,13 +85,15 @@ def _build_audit_annotations(requester: Actor, verdict: Verdict, reason: Reason)
         "environments": ",".join(
             sorted(environment.meta.name for environment in verdict.environments)
         ),
-        "change-request": verdict.request.meta.name if verdict.request else "",
+        "change-request": verdict.change_request.meta.name if verdict.change_request else "",
         "reviewers": ",".join(_list_approvers(verdict)),
     }
     return {key: value for key, value in pairs.items() if value}
 
 
-def _build_decision_log_fields(requester: Actor, verdict: Verdict) -> dict[str, object]:
+def _build_decision_log_fields(
+    requester: Actor, verdict: AllowVerdict | DenyVerdict
+) -> dict[str, object]:
     """Return the fields that let the decision log trace a request from the agent through its pod,
     ServiceAccount and sponsor to the reviewers.
     """
@@ -97,18 +103,16 @@ def _build_decision_log_fields(requester: Actor, verdict: Verdict) -> dict[str, 
         "sponsors": list(requester.sponsors) if isinstance(requester, Agent) else [],
         "reviewers": _list_approvers(verdict),
         "environments": sorted(environment.meta.name for environment in verdict.environments),
-        "changeRequest": verdict.request.meta.name if verdict.request else "",
-        "approvals": [
-            vote.approval for vote in verdict.standing.tally.approvals_and_self_confirmation
-        ]
-        if verdict.standing
+        "changeRequest": verdict.change_request.meta.name if verdict.change_request else "",
+        "approvals": [vote.approval for vote in verdict.state.tally.approvals_and_self_confirmation]
+        if verdict.state
         else [],
     }
 
 
 def _list_approvers(verdict: AllowVerdict | DenyVerdict) -> list[str]:
     return (
-        [vote.reviewer for vote in verdict.standing.tally.approvals_and_self_confirmation]
-        if verdict.standing
+        [vote.reviewer for vote in verdict.state.tally.approvals_and_self_confirmation]
+        if verdict.state
         else []
     )

@@ -7,11 +7,11 @@ from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval, ChangeRequest
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
-from countersign.decision.decide import AllowVerdict, DenyVerdict
-from countersign.decision.quorum import validate_new_approval
+from countersign.decision.new_approval import validate_new_approval
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.scale_to_zero import check_target_unchanged
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.decision.votes import ApprovalRefused, compute_rejection_digest
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError

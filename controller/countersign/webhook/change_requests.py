@@ -17,20 +17,21 @@ from countersign.api.types import (
     Target,
 )
 from countersign.cache.views import LiveReader
-from countersign.decision.decide import DecisionFacts, DenyVerdict, get_change_operation
+from countersign.decision.decide import DecisionFacts, get_change_operation
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import (
     PendingRequestLimits,
     ReachedLimit,
     find_reached_pending_request_limit,
 )
+from countersign.decision.verdict import NeedsChangeRequest, Unapproved
 from countersign.decision.votes import uses_unregistered_human_username
 from countersign.kube.document import get_string, get_uid
 from countersign.kube.errors import CannotDecideError
 from countersign.signatures.statement import (
-    compute_requested_change_digest,
+    compute_act_digest,
     format_owned_object_lines,
-    list_valid_names_for_change_request,
+    list_request_names,
     render_text_to_sign,
 )
 from countersign.webhook.dependencies import RejectionNotes
@@ -91,14 +92,14 @@ class ChangeRequestOpener:
         self._deleted_uids: set[str] = set()  # UIDs of deleted targets; a UID is never reused
 
     def find_exceeded_change_request_limit(
-        self, decision_inputs: DecisionFacts, verdict: DenyVerdict
+        self, decision_inputs: DecisionFacts, verdict: NeedsChangeRequest
     ) -> ReachedLimit | None:
         """Return the limit that one more ChangeRequest would exceed.
 
         Return None if there is none, or if another replica has already opened this change request.
         """
         self._prune_recent_requests(decision_inputs)
-        own = decision_inputs.change_to_approve.digest, verdict.next_round
+        own = decision_inputs.act.digest, verdict.next_round
         if _is_change_request_cached(own, decision_inputs):
             # Another replica has opened this change request meanwhile, so the number of pending
             # requests does not grow.
@@ -117,7 +118,7 @@ class ChangeRequestOpener:
         self,
         exceeded_limit: ReachedLimit,
         decision_inputs: DecisionFacts,
-        verdict: DenyVerdict,
+        verdict: NeedsChangeRequest,
         live_reader: LiveReader,
         *,
         timeout: float,
@@ -153,13 +154,13 @@ class ChangeRequestOpener:
         return self.find_exceeded_change_request_limit(decision_inputs, verdict)
 
     async def find_request_opened_by_other_replica(
-        self, decision_inputs: DecisionFacts, verdict: DenyVerdict, *, timeout: float
+        self, decision_inputs: DecisionFacts, verdict: NeedsChangeRequest, *, timeout: float
     ) -> ChangeRequest | None:
         """Return the change request for the verdict's next round, if another replica has opened it
         and it is not in the cache yet. Raises CannotDecideError.
         """
         draft = draft_change_request(decision_inputs, verdict, Losses(), self._ttl)
-        for name in list_valid_names_for_change_request(draft):
+        for name in list_request_names(draft):
             existing = await self._requests.get(name, timeout=timeout)
             if existing is None or _is_same_change_and_attempt(existing, draft):
                 return existing
@@ -168,7 +169,7 @@ class ChangeRequestOpener:
     async def open_new_change_request(
         self,
         decision_inputs: DecisionFacts,
-        verdict: DenyVerdict,
+        verdict: NeedsChangeRequest,
         losses: Losses,
         *,
         timeout: float,
@@ -180,7 +181,7 @@ class ChangeRequestOpener:
             return full
         draft = draft_change_request(decision_inputs, verdict, losses, self._ttl)
         key, ours = (
-            (decision_inputs.change_to_approve.digest, draft.round),
+            (decision_inputs.act.digest, draft.round),
             (decision_inputs.now, draft),
         )
         self._recent.setdefault(key, ours)
@@ -200,7 +201,7 @@ class ChangeRequestOpener:
     async def _create_request_with_unused_name(
         self, draft_request: ChangeRequest, timeout: float
     ) -> OpenedRequest:
-        for name in list_valid_names_for_change_request(draft_request):
+        for name in list_request_names(draft_request):
             named = replace(draft_request, meta=Meta(name=name))
             if await self._requests.create(named, timeout=timeout):
                 return OpenedRequest(named, created=True)
@@ -243,20 +244,19 @@ def _is_same_change_and_attempt(
     existing_request: ChangeRequest, draft_request: ChangeRequest
 ) -> bool:
     return (
-        compute_requested_change_digest(existing_request)
-        == compute_requested_change_digest(draft_request)
+        compute_act_digest(existing_request) == compute_act_digest(draft_request)
         and existing_request.round == draft_request.round
     )
 
 
 def draft_change_request(
-    decision_inputs: DecisionFacts, verdict: DenyVerdict, losses: Losses, ttl: timedelta
+    decision_inputs: DecisionFacts, verdict: NeedsChangeRequest, losses: Losses, ttl: timedelta
 ) -> ChangeRequest:
     """Build the change request for the verdict's next round, without a name.
 
     Its statement is rendered from all the other fields.
     """
-    who, change = decision_inputs.who, decision_inputs.change_to_approve.change
+    who, change = decision_inputs.who, decision_inputs.act.change
     losses = Losses() if decision_inputs.scale_to_zero else losses
     if not change.lines:
         change = replace(change, lines=format_owned_object_lines(losses.claims, losses.workloads))
@@ -277,7 +277,7 @@ def draft_change_request(
     return replace(draft, statement=render_text_to_sign(draft))
 
 
-def count_required_approvals(decision_inputs: DecisionFacts, verdict: DenyVerdict) -> int:
+def count_required_approvals(decision_inputs: DecisionFacts, verdict: Unapproved) -> int:
     """Return the most approvals that any environment requires, plus one if the requester is a
     machine, an unregistered human, or an agent under such a human's username (invariant 3).
     """

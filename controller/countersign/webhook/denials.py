@@ -5,25 +5,30 @@ webhook/review.py).
 import asyncio
 import logging
 from dataclasses import replace
+from typing import assert_never
 
 from countersign.api.types import ChangeRequest
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
-from countersign.decision.advice import build_advice_for_denial_message
-from countersign.decision.confirmation import find_reviewer_if_actor_may_self_confirm
-from countersign.decision.decide import (
-    AllowVerdict,
-    DecisionFacts,
-    DenyVerdict,
-    Verdict,
-    is_dry_run_allowed,
-)
+from countersign.decision.advice import build_advice
+from countersign.decision.confirmation import find_confirmer
+from countersign.decision.decide import DecisionFacts, is_dry_run_allowed
 from countersign.decision.earlier_signatures import explain_how_previous_request_ended
-from countersign.decision.emergency import get_active_lockdown
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.verdict import (
+    AllowVerdict,
+    AwaitingApproval,
+    Denial,
+    DenyVerdict,
+    Forbidden,
+    LockedDown,
+    NeedsChangeRequest,
+    Rejected,
+    Unapproved,
+)
 from countersign.kube.errors import CannotDecideError
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields
 from countersign.webhook.change_requests import ChangeRequestOpener, count_required_approvals
@@ -44,48 +49,57 @@ async def build_deny_response(
     opener: ChangeRequestOpener,
     request: Request,
     evaluation: Evaluation,
-    verdict: DenyVerdict,
+    verdict: Denial,
     deadline: float,
 ) -> AdmissionAnswer | LiveReadQuery:
     """If another replica opened the change request first, this returns the query for one more live
     read instead of an answer. Raises CannotDecideError.
     """
     facts = evaluation.facts
-    if final := _describe_denial_no_approval_can_lift(request, facts, verdict):
-        return add_audit_annotations_and_log_fields(request, facts.snapshot, verdict, answer=final)
+    context = gather_denial_message_inputs(request, facts)
+    match verdict:
+        case Forbidden():
+            answer = denial.deny_forbidden(context, verdict.sentence)
+        case LockedDown():
+            answer = denial.deny_during_lockdown(context, verdict.lockdown)
+        case Rejected():
+            answer = denial.deny_rejected_request(
+                context, verdict.change_request, verdict.state.why, verdict.until
+            )
+        case AwaitingApproval() | NeedsChangeRequest():
+            return await _ask_for_approval(
+                dependencies, opener, request, evaluation, verdict, deadline
+            )
+        case _:
+            assert_never(verdict)
+    return add_audit_annotations_and_log_fields(request, facts.snapshot, verdict, answer=answer)
+
+
+async def _ask_for_approval(
+    dependencies: WebhookDependencies,
+    opener: ChangeRequestOpener,
+    request: Request,
+    evaluation: Evaluation,
+    verdict: Unapproved,
+    deadline: float,
+) -> AdmissionAnswer | LiveReadQuery:
     if response := await deny_if_scale_to_zero_deletes_pvcs(
         dependencies, request, evaluation, deadline
     ):
         return response
     if request.dry_run:
-        return _answer_dry_run(request, facts, verdict)
-    if verdict.request is not None and not verdict.next_round:
-        return _deny_as_awaiting_approval(request, facts, verdict, verdict.request)
+        return _answer_dry_run(request, evaluation.facts, verdict)
+    if isinstance(verdict, AwaitingApproval):
+        return _deny_as_awaiting_approval(request, evaluation.facts, verdict)
     return await _open_change_request(dependencies, opener, request, evaluation, verdict, deadline)
 
 
-def _describe_denial_no_approval_can_lift(
-    request: Request, decision_inputs: DecisionFacts, verdict: DenyVerdict
-) -> AdmissionAnswer | None:
-    """The message of a denial that no approval can lift now, or None."""
-    context = gather_denial_message_inputs(request, decision_inputs)
-    if verdict.reason is Reason.LOCKED:
-        return denial.deny_during_lockdown(context, get_active_lockdown(decision_inputs.snapshot))
-    if verdict.reason is Reason.FORBIDDEN:
-        return denial.deny_forbidden(context, verdict.sentence)
-    if verdict.reason is Reason.REJECTED and verdict.request is not None:
-        return denial.deny_rejected_request(
-            context, verdict.request, verdict.sentence, verdict.until
-        )
-    return None
-
-
 def _answer_dry_run(
-    request: Request, decision_inputs: DecisionFacts, verdict: DenyVerdict
+    request: Request, decision_inputs: DecisionFacts, verdict: Unapproved
 ) -> AdmissionAnswer:
     """A dry run opens no change request. Where it is allowed, the denial becomes a warning."""
-    name = verdict.request.meta.name if verdict.request and not verdict.next_round else ""
-    confirmer = find_reviewer_if_actor_may_self_confirm(
+    name = verdict.change_request.meta.name if isinstance(verdict, AwaitingApproval) else ""
+    confirmer = find_confirmer(
         decision_inputs.who,
         decision_inputs.change.target,
         verdict.environments,
@@ -99,7 +113,7 @@ def _answer_dry_run(
         can_confirm=confirmer is not None,
     )
     if is_dry_run_allowed(decision_inputs):
-        allow = AllowVerdict(Reason.DRY_RUN, verdict.environments, verdict.request)
+        allow = AllowVerdict(Reason.DRY_RUN, verdict.environments, verdict.change_request)
         return add_audit_annotations_and_log_fields(
             request, decision_inputs.snapshot, allow, (f"countersign: {response.message}",)
         )
@@ -109,17 +123,15 @@ def _answer_dry_run(
 
 
 def _deny_as_awaiting_approval(
-    request: Request,
-    decision_inputs: DecisionFacts,
-    verdict: DenyVerdict,
-    change_request: ChangeRequest,
+    request: Request, decision_inputs: DecisionFacts, verdict: AwaitingApproval
 ) -> AdmissionAnswer:
+    change_request = verdict.change_request
     response = denial.deny_pending_approval(
         gather_denial_message_inputs(request, decision_inputs),
         change_request,
-        verdict.standing,
+        verdict.state,
         explain_how_previous_request_ended(change_request, decision_inputs),
-        build_advice_for_denial_message(request, change_request, decision_inputs),
+        build_advice(request, change_request, decision_inputs),
     )
     return add_audit_annotations_and_log_fields(
         request, decision_inputs.snapshot, verdict, answer=response
@@ -131,7 +143,7 @@ async def _open_change_request(
     opener: ChangeRequestOpener,
     request: Request,
     evaluation: Evaluation,
-    verdict: DenyVerdict,
+    verdict: NeedsChangeRequest,
     deadline: float,
 ) -> AdmissionAnswer | LiveReadQuery:
     facts, context = evaluation.facts, gather_denial_message_inputs(request, evaluation.facts)
@@ -168,8 +180,8 @@ async def _open_change_request(
         return _add_change_request_to_live_read(evaluation, opened.request)
     # The denial names the reviewers who can approve.
     state = evaluate_change_request(opened.request, facts.snapshot, facts.now)
-    pending = replace(verdict, request=opened.request, standing=state)
-    return _deny_as_awaiting_approval(request, facts, pending, opened.request)
+    pending = AwaitingApproval(verdict.environments, change_request=opened.request, state=state)
+    return _deny_as_awaiting_approval(request, facts, pending)
 
 
 def _add_change_request_to_live_read(
@@ -194,7 +206,7 @@ def deny_after_error(
 
     A failure of ours does not stop a revocation.
     """
-    verdict: Verdict = DenyVerdict(response.reason)
+    verdict: AllowVerdict | DenyVerdict = DenyVerdict(response.reason)
     decision = "refuse"
     if request.is_revocation and response.reason is Reason.UNABLE:
         response = AdmissionAnswer(allowed=True, reason=Reason.UNCHECKED)

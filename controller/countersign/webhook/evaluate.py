@@ -41,14 +41,11 @@ from countersign.decision.config_validation import (
 )
 from countersign.decision.coverage import ApplicableEnvironments
 from countersign.decision.decide import (
-    AllowVerdict,
     DecisionFacts,
-    DenyVerdict,
-    Verdict,
     decide_admission,
     find_environments_requiring_approval,
     find_latest_change_request,
-    may_be_allowed_as_deletion_by_creator,
+    may_be_own_work,
 )
 from countersign.decision.emergency import validate_break_glass
 from countersign.decision.identify import Actor, Agent
@@ -58,12 +55,16 @@ from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Reason
 from countersign.decision.scale_to_zero import match_earlier_workload_deletion_request
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import (
-    get_creator_grace_and_retention_periods,
-    get_retention_period,
+from countersign.decision.undo_window import get_own_work_retention, get_retention_period
+from countersign.decision.verdict import (
+    AllowVerdict,
+    DenyVerdict,
+    Forbidden,
+    NeedsChangeRequest,
+    Verdict,
 )
 from countersign.kube.document import JsonObject, get_mapping, get_string
-from countersign.signatures.statement import Act, compute_requested_change_digest
+from countersign.signatures.statement import Act, compute_act_digest
 
 
 class ResourceParsers(Protocol):
@@ -86,11 +87,6 @@ class ResourceParsers(Protocol):
         The API server limits the length of a CEL expression.
         """
 
-
-_DEFAULT_MISSING_DENIAL: Final = (
-    "Registering a Reviewer requires approval, but the ProtectedEnvironment `default`, which says who may approve that, is missing. "
-    "Restore it with `helm upgrade --set default.registration=Closed`, then retry."
-)
 
 _TOO_MANY_AGENTS_DENIAL: Final = (
     "The AgentIdentities would list more names than the API server can match. "
@@ -192,7 +188,7 @@ class ChangeEvaluator:
             applicable, closed_for_good = ApplicableEnvironments((), ()), False
         else:
             # Scaling to zero deletes no PVCs.
-            is_stop = isinstance(change, Deletion) and change.stop is not None
+            is_stop = isinstance(change, Deletion) and change.scale_to_zero is not None
             counted = None if is_stop else losses.get(change.target)
             applicable, closed_for_good = (
                 find_environments_requiring_approval(
@@ -213,17 +209,14 @@ class ChangeEvaluator:
             else None,
             created=_parse_creation_time(request),
             losses=losses,
+            unapprovable=closed_for_good,
         )
-        verdict = (
-            DenyVerdict(Reason.FORBIDDEN, sentence=_DEFAULT_MISSING_DENIAL)
-            if closed_for_good
-            else decide_admission(facts)
-        )
+        verdict = decide_admission(facts)
         if (
             isinstance(verdict, DenyVerdict)
             and isinstance(change, Deletion)
             and request.operation is Operation.UPDATE
-            and not change.stop
+            and not change.scale_to_zero
         ):
             findings = ValidationFindings(
                 warnings=(
@@ -362,20 +355,18 @@ def list_objects_to_read_uncached(evaluation: Evaluation) -> LiveReadQuery:
     own_work = (
         isinstance(evaluation.verdict, AllowVerdict)
         and evaluation.verdict.reason is not Reason.GLASS_BROKEN
-        and may_be_allowed_as_deletion_by_creator(facts)
+        and may_be_own_work(facts)
     )
-    wanted = [*_list_current_and_next_request_names(facts.change_to_approve, facts.snapshot)]
+    wanted = [*_list_current_and_next_request_names(facts.act, facts.snapshot)]
     losses = (
         (target,)
         if isinstance(facts.change, Deletion)
         and (own_work or get_losses_known_without_counting(target) is None)
         else ()
     )
-    if facts.equivalent_deletion_to_approve:
-        wanted += _list_current_and_next_request_names(
-            facts.equivalent_deletion_to_approve, facts.snapshot
-        )
-    if (act := facts.namespace_deletion_to_approve) and (
+    if facts.workload_deletion:
+        wanted += _list_current_and_next_request_names(facts.workload_deletion, facts.snapshot)
+    if (act := facts.namespace_deletion) and (
         around := find_latest_change_request(act.digest, facts.snapshot)
     ):
         wanted += _list_current_and_next_request_names(act, facts.snapshot)
@@ -411,11 +402,10 @@ def needs_data_retention(evaluation: Evaluation) -> bool:
     if evaluation.facts.scale_to_zero:
         return False
     if evaluation.verdict.reason is Reason.OWN_WORK:
-        return (
-            get_creator_grace_and_retention_periods(evaluation.verdict.environments)[1]
-            > timedelta()
-        )
-    approved = evaluation.verdict.request if isinstance(evaluation.verdict, AllowVerdict) else None
+        return get_own_work_retention(evaluation.verdict.environments) > timedelta()
+    approved = (
+        evaluation.verdict.change_request if isinstance(evaluation.verdict, AllowVerdict) else None
+    )
     return (
         approved is not None
         and isinstance(evaluation.facts.change, Deletion)
@@ -432,12 +422,10 @@ def _list_current_and_next_request_names(
     current = find_latest_change_request(requested_change.digest, cluster_state)
     if current is not None:
         yield current.meta.name
-    for name in requested_change.list_possible_change_request_names(
-        current.round + 1 if current else 1
-    ):
+    for name in requested_change.list_request_names(current.round + 1 if current else 1):
         yield name
         holder = cluster_state.requests.get(name)
-        if holder is None or compute_requested_change_digest(holder) == requested_change.digest:
+        if holder is None or compute_act_digest(holder) == requested_change.digest:
             return
 
 
@@ -475,9 +463,8 @@ def must_count_pvcs_before_deciding(evaluation: Evaluation) -> bool:
     depend on the PVCs that are deleted with it.
     """
     change, verdict = evaluation.facts.change, evaluation.verdict
-    is_new = isinstance(verdict, DenyVerdict) and verdict.next_round > 0
     return (
-        is_new
+        isinstance(verdict, NeedsChangeRequest)
         and isinstance(change, Deletion)
         and change.kind != NAMESPACES
         and get_losses_known_without_counting(change.target) is None
@@ -485,7 +472,4 @@ def must_count_pvcs_before_deciding(evaluation: Evaluation) -> bool:
 
 
 def is_denied_as_forbidden(evaluation: Evaluation) -> bool:
-    return (
-        isinstance(evaluation.verdict, DenyVerdict)
-        and evaluation.verdict.reason is Reason.FORBIDDEN
-    )
+    return isinstance(evaluation.verdict, Forbidden)

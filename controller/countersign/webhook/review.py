@@ -29,10 +29,10 @@ from countersign.decision.classify import (
     UnrecognizedRequest,
     classify_request,
 )
-from countersign.decision.decide import AllowVerdict, DenyVerdict
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import AllowVerdict, Denial, DenyVerdict
 from countersign.kube.errors import CannotDecideError, CountersignError, UnknownNamespaceError
 from countersign.webhook.agent_rules import (
     AgentRuleEvaluator,
@@ -270,11 +270,11 @@ class AdmissionPipeline:
             deadline,
         )
 
-    def _has_new_approval(self, verdict: DenyVerdict) -> bool:
+    def _has_new_approval(self, verdict: Denial) -> bool:
         return (
             verdict.reason is Reason.PENDING
-            and verdict.request is not None
-            and verdict.request.meta.name in self._recent_approvals
+            and verdict.change_request is not None
+            and verdict.change_request.meta.name in self._recent_approvals
         )
 
     async def _build_admission_response(

@@ -14,7 +14,6 @@ from countersign.decision.classify import (
     has_zero_replicas,
     parse_deletion,
 )
-from countersign.decision.decide import AllowVerdict, DenyVerdict
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -24,6 +23,7 @@ from countersign.decision.statefulset_retention import (
     find_auto_deleted_pvcs,
     select_stateful_set_pvcs,
 )
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.kube.document import get_string
 from countersign.webhook.agent_rules import add_rule_name_to_logs
 from countersign.webhook.annotations import add_audit_annotations_and_log_fields

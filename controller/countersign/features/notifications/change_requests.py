@@ -139,7 +139,7 @@ class RequestNotificationReconciler:
             # Skip the work below early, since a newly elected leader goes through every change
             # request in the cluster.
             return
-        page = cluster_state.page.host if cluster_state.page else ""
+        page = cluster_state.web_ui.host if cluster_state.web_ui else ""
         able, confirmer = _select_reviewers_to_notify(request, cluster_state, now)
         waits = stage == Outcome.PENDING
         if confirmer and waits and now - (request.meta.created or now) < _CONFIRMATION_GRACE:

@@ -87,7 +87,7 @@ class ApprovalNotificationReconciler:
             if addresses := self._get_recipients().find_user_addresses(
                 [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()
             ):
-                page = cluster_state.page.host if cluster_state.page else ""
+                page = cluster_state.web_ui.host if cluster_state.web_ui else ""
                 self._outbox.enqueue(
                     f"approval {name}",
                     build_key_was_used_notification(

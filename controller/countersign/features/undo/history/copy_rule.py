@@ -9,10 +9,10 @@ from countersign.agent_rules.accounts import identify_agent_from_user
 from countersign.api.protected_kinds import SECRETS
 from countersign.api.types import Mode, Target
 from countersign.decision import denial
-from countersign.decision.decide import DenyVerdict
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import DenyVerdict
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.destruction import (
     becomes_ephemeral,

@@ -17,7 +17,7 @@ from countersign.api.types import Losses, Mode, Target
 from countersign.decision import denial
 from countersign.decision.advice import build_helm_warnings
 from countersign.decision.classify import PODS, Deletion, is_only_scale_to_zero, parse_deletion
-from countersign.decision.decide import DecisionFacts, DenyVerdict
+from countersign.decision.decide import DecisionFacts
 from countersign.decision.follow_up import (
     FollowUpBlock,
     find_namespaces_blocked_after_denial,
@@ -28,6 +28,7 @@ from countersign.decision.follow_up import (
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer
+from countersign.decision.verdict import DenyVerdict
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_ephemeral_object
@@ -117,7 +118,10 @@ class FollowUpDenier:
             build_helm_warnings(change) if isinstance(change, Deletion) else (),
         )
         answer = add_audit_annotations_and_log_fields(
-            request, snapshot, DenyVerdict(answer.reason, request=closed.request), answer=answer
+            request,
+            snapshot,
+            DenyVerdict(answer.reason, change_request=closed.request),
+            answer=answer,
         )
         seconds = clock.monotonic() - started
         self._dependencies.metrics.observe_decision(

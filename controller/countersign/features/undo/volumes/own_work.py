@@ -19,7 +19,7 @@ from countersign.api.retained_volumes import (
 )
 from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.undo_window import get_creator_grace_and_retention_periods
+from countersign.decision.undo_window import get_own_work_period, get_own_work_retention
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Clock
 from countersign.kube.document import get_list, get_string
@@ -68,7 +68,8 @@ class OwnWorkRetainer:
             ):
                 continue
             covering = cluster_state.covering.find_for_namespace(volume.namespace, namespace.labels)
-            free, span = get_creator_grace_and_retention_periods(covering)
+            free = get_own_work_period(covering)
+            span = get_own_work_retention(covering)
             if (
                 span
                 and now <= volume.created + free
