@@ -124,3 +124,4 @@ Invalid custom resources:
 - Break-glass must be announced
 - Only the ProtectedEnvironment 'default' may have spec.glass
 - Set spec.glass.by to your own username
+- Registering a Reviewer requires approval, but the ProtectedEnvironment `default`
