@@ -31,19 +31,17 @@ class InjectedBug:
     new: str
 
 
-APPROVAL, SIGNING, DECIDE, STATEMENT = (
-    "decision/quorum.py",
-    "decision/votes.py",
-    "decision/decide.py",
-    "signatures/statement.py",
-)
+APPROVAL = "decision/quorum.py"
+APPROVERS = "decision/approvers.py"
+SIGNING = "decision/votes.py"
+DECIDE = "decision/decide.py"
+STATEMENT = "signatures/statement.py"
 FAULTS = (
     InjectedBug("an approved change is allowed during a lockdown", DECIDE,
-            "if (\n        enforcing\n        and isinstance(decision_inputs.who, Agent)\n"
-            "        and get_active_lockdown(decision_inputs.snapshot)\n    ):",
+            "if lockdown and locked and isinstance(facts.who, Agent):",
             "if False:"),
     InjectedBug("break-glass allows agents", DECIDE,
-            "    if isinstance(decision_inputs.who, Human) and is_break_glass_active(",
+            "    if isinstance(facts.who, Human) and is_break_glass_active(",
             "    if is_break_glass_active("),
     InjectedBug("break-glass never expires", "decision/emergency.py",
             "glass.since <= now < glass.since + BREAK_GLASS_DURATION",
@@ -51,15 +49,15 @@ FAULTS = (
     InjectedBug("an exempt requester can lift a lockdown without approval", "decision/config_changes.py",
             "            if weakening.LOCKDOWN_LIFTED in weaker:\n",
             "            if False:\n"),
-    InjectedBug("a rejection does not end the change request", APPROVAL, "    if result.rejection is not None:", "    if False:"),
+    InjectedBug("a rejection does not end the change request", APPROVAL, "    if tally.rejection is not None:", "    if False:"),
     InjectedBug("signatures from another SSH signature namespace count", SIGNING,
             "verify_signature(signature, *_build_signed_text(approval, request_text))",
             "verify_signature(signature, _build_signed_text(approval, request_text)[0], signature.namespace)"),
     InjectedBug("expired keys count", SIGNING, "key.not_after is not None and now >= key.not_after", "False"),
-    InjectedBug("sponsors can approve", SIGNING, "if reviewer_name in ineligible_approvers or reviewer.known_as & ineligible_approvers:", "if False:"),
-    InjectedBug("only the sponsors recorded in the change request are barred from approving", APPROVAL,
-            "                *find_current_sponsors(request, cluster_state),\n                *_list_requester_and_sponsors(actor),\n",
-            ""),
+    InjectedBug("sponsors can approve", APPROVERS, "if name in self.barred or reviewer.known_as & self.barred:", "if False:"),
+    InjectedBug("only the sponsors recorded in the change request are barred from approving", APPROVERS,
+            "    barred = frozenset(casefold_username(name) for name in names)",
+            "    barred = frozenset(casefold_username(name) for name in request.requester.sponsors)"),
     InjectedBug("sponsors can approve under a username in different case", "api/usernames.py", ".casefold()", ""),
     InjectedBug("any key is accepted as the reviewer's key", SIGNING,
             "if public is not None and public.blob == signing_key.blob:",
@@ -68,10 +66,10 @@ FAULTS = (
             "        verify_signature(signature, *_build_signed_text(approval, request_text))",
             "        pass"),
     InjectedBug("a shared account needs no extra approval", APPROVAL,
-            "    if isinstance(actor, Machine) or (isinstance(actor, Human) and not actor.reviewer):\n        return 1",
-            "    if actor is not None:\n        return 0"),
-    InjectedBug("the required teams are ignored", APPROVAL, "    return not teams or (person", "    return True or (person"),
-    InjectedBug("approvals never expire", APPROVAL, "    if now >= result.usable_until:", "    if False:"),
+            "    if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):\n        return True",
+            "    if who is not None:\n        return False"),
+    InjectedBug("the required teams are ignored", APPROVERS, "        if not teams:", "        if True:"),
+    InjectedBug("approvals never expire", APPROVAL, "    if now >= tally.usable_until:", "    if False:"),
     InjectedBug("a deletion may destroy more than was approved", APPROVAL,
             "    if losses is not None and losses.exceed_approved_losses(request.losses):",
             "    if False:"),
@@ -81,17 +79,16 @@ FAULTS = (
             '        "ownerReferences": metadata.get("ownerReferences"),\n',
             ""),
     InjectedBug("an old round is used instead of the current one", DECIDE,
-            "    return max(\n        cluster_state.rounds.get(change_digest, ())",
-            "    return min(\n        cluster_state.rounds.get(change_digest, ())"),
+            "    return max(rounds, ",
+            "    return min(rounds, "),
     InjectedBug("a covering approval is not checked against every environment", DECIDE,
-            "environments=environments,\n        who=decision_inputs.who,\n        losses=losses,\n    )\n    return (\n        (request, state)\n"
-            "        if state.phase is RequestPhase.USABLE and _satisfies_all_environments(state, environments)\n",
-            "who=decision_inputs.who,\n        losses=losses,\n    )\n    return (\n        (request, state)\n        if state.phase is RequestPhase.USABLE\n"),
+            "facts, environments, facts.losses.get(request.target))\n    if covering.is_approved_for(environments):",
+            "facts, (), facts.losses.get(request.target))\n    if covering.is_approved_for(()):"),
     InjectedBug("one environment in Audit mode allows the change in all", DECIDE,
-            "    if not enforced:  # Rule 6",
-            "    if len(enforced) < len(remaining):  # Rule 6"),
+            "    if not enforcing:",
+            "    if len(enforcing) < len(remaining):"),
     InjectedBug("agents can write our custom resources", DECIDE,
-            "    if isinstance(decision_inputs.change, ConfigResourceWrite) and isinstance(\n        decision_inputs.who, Agent\n    ):",
+            "    if isinstance(facts.change, ConfigResourceWrite) and isinstance(facts.who, Agent):",
             "    if False:"),
     InjectedBug("agents can be exempted", "decision/coverage.py",
             "        case Agent():\n            return False\n        case Human() | Machine():\n            return any(",
