@@ -9,7 +9,7 @@ import pytest
 
 from countersign.api.types import Change, Losses, Target
 from countersign.decision.classify import Deletion
-from countersign.decision.own_work import get_creator, is_own_work
+from countersign.decision.own_work import OwnWorkCheck, get_creator
 from tests.support.objects import HOUR, KIRO, NOW, build_environment, build_snapshot
 
 NOTE = {"kube-countersign.dev/created-by": KIRO}
@@ -25,9 +25,8 @@ MINE, NOBODY_LOOKED = frozenset({KIRO}), None
 
 
 def counts_as_own_work(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
-    return is_own_work(
-        at, deletion, created, frozenset(filter(None, [by])), now, losses, build_snapshot()
-    )
+    names = frozenset(filter(None, [by]))
+    return OwnWorkCheck(deletion, created, names, now, losses, build_snapshot()).passes_in(at)
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])

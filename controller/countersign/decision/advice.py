@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
-from countersign.api.names import ANNOTATION_CREATED_BY, GROUP, PERSON_PREFIX
+from countersign.api.names import GROUP, PERSON_PREFIX
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS, RUNNING_KINDS
 from countersign.api.types import ChangeRequest, Mode
 from countersign.decision.classify import Deletion, is_only_scale_to_zero
 from countersign.decision.decide import DecisionFacts
-from countersign.decision.own_work import NEVER_OWN, get_creator, list_creator_names
+from countersign.decision.own_work import NEVER_OWN, get_creator_of_target, list_creator_names
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
 
@@ -40,70 +40,64 @@ _APPLIED_FILE_HINT: Final = "If your command has already deleted other objects, 
 
 @dataclass(frozen=True, slots=True)
 class DenialAdvice:
-    """`is_repeat`: the same command has just been denied for another object.
-
-    `helm`: warnings, since Helm shows nothing else.
-
-    `in_place`: the request deletes a workload, which the requester may only want to change.
-
-    `can_confirm`: people with a confirming key could let this change of theirs through alone.
-    """
+    """What `denial.deny_pending_approval` adds to its message."""
 
     is_repeat: bool = False
+    """The same command has just been denied for another object."""
     sentences: tuple[str, ...] = ()
+    """Hints for an agent or a machine. Empty ones are skipped."""
     helm: tuple[str, ...] = ()
+    """Warnings, since Helm shows nothing else."""
     can_confirm: bool = False
+    """A person with a confirming key could allow this change of theirs alone."""
     in_place: bool = False
+    """The request deletes a workload, which the requester may only want to change."""
 
 
 NO_ADVICE: Final = DenialAdvice()
 
 
-def build_advice(
-    request: Request, pending_request: ChangeRequest, facts: DecisionFacts
-) -> DenialAdvice:
+def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts) -> DenialAdvice:
     change = facts.change
-    by_touch = change.target.group != GROUP and all(
+    can_confirm = change.target.group != GROUP and all(
         each.people_confirm for each in facts.applicable.environments if each.mode is Mode.ENFORCE
     )
     if not isinstance(change, Deletion):
-        return DenialAdvice(can_confirm=by_touch)
+        return DenialAdvice(can_confirm=can_confirm)
     deletes = request.operation is Operation.DELETE
-    job = (
-        _SCALE_TO_ZERO_HINT
-        if is_only_scale_to_zero(request)
-        else _APPLIED_FILE_HINT
-        if deletes and _LAST_APPLIED_ANNOTATION in change.annotations
-        else ""
-    )
-    earlier = _find_requests_from_same_command(pending_request, facts)
+    hint = ""
+    if is_only_scale_to_zero(request):
+        hint = _SCALE_TO_ZERO_HINT
+    elif deletes and _LAST_APPLIED_ANNOTATION in change.annotations:
+        hint = _APPLIED_FILE_HINT
+    earlier = _find_requests_from_same_command(pending, facts)
     # If one command deletes several workloads, suggest updating in place only for the first.
     is_first_workload = change.kind in _WORKLOADS and not any(
         each.target.kind in _WORKLOADS for each in earlier
     )
     return DenialAdvice(
-        bool(earlier),
-        (_explain_why_requester_is_not_creator(change, facts), job),
-        build_helm_warnings(change) if deletes else (),
-        by_touch,
+        is_repeat=bool(earlier),
+        sentences=(_explain_why_not_own_work(change, facts), hint),
+        helm=build_helm_warnings(change) if deletes else (),
+        can_confirm=can_confirm,
         in_place=deletes and is_first_workload,
     )
 
 
-def _explain_why_requester_is_not_creator(deletion: Deletion, facts: DecisionFacts) -> str:
+def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
     """Says why the target is not the requester's own work, as far as its creators are recorded."""
-    own, notes = (
-        list_creator_names(facts.who, facts.user.username),
-        deletion.annotations,
-    )
-    noted = ""
-    if deletion.kind in CREATOR_TRACKED_KINDS:
-        noted = get_creator(deletion.target, deletion.labels, notes)
-    by = notes.get(ANNOTATION_CREATED_BY, "") if deletion.kind == NAMESPACES else noted
-    if by not in own:
-        return f"It was created by {by.removeprefix(PERSON_PREFIX)}." if by else ""
+    if deletion.kind != NAMESPACES and deletion.kind not in CREATOR_TRACKED_KINDS:
+        return ""
+    creator = get_creator_of_target(deletion)
+    if not creator:
+        return ""
+    own = list_creator_names(facts.who, facts.user.username)
+    if creator not in own:
+        return f"It was created by {creator.removeprefix(PERSON_PREFIX)}."
     losses = facts.losses.get(deletion.target)
-    for other, name in losses.examples if losses and deletion.kind != PVCS else ():
+    if losses is None or deletion.kind == PVCS:
+        return ""
+    for other, name in losses.examples:
         if other == NEVER_OWN:
             return f'"{name}" is deleted with it, and that always requires approval.'
         if name and other not in own:
@@ -112,23 +106,19 @@ def _explain_why_requester_is_not_creator(deletion: Deletion, facts: DecisionFac
 
 
 def _find_requests_from_same_command(
-    pending_request: ChangeRequest, facts: DecisionFacts
+    pending: ChangeRequest, facts: DecisionFacts
 ) -> list[ChangeRequest]:
     """The change requests that the same command has probably just caused for other objects."""
-    if not pending_request.target.namespace:
+    if not pending.target.namespace:
         return []
+    queue = build_requester_queue_key(facts.who.key)
     return [
         each
-        for each in facts.snapshot.queues.list_unexpired(
-            build_requester_queue_key(facts.who.key), facts.now
-        )
-        if (each.requester.username, each.target.namespace, each.operation)
-        == (
-            facts.who.username,
-            pending_request.target.namespace,
-            pending_request.operation,
-        )
-        and each.target.uid != pending_request.target.uid
+        for each in facts.snapshot.queues.list_unexpired(queue, facts.now)
+        if each.requester.username == facts.who.username
+        and each.operation == pending.operation
+        and each.target.namespace == pending.target.namespace
+        and each.target.uid != pending.target.uid
         and each.meta.created is not None
         and facts.now - each.meta.created <= _SAME_COMMAND_WINDOW
     ]
@@ -137,9 +127,9 @@ def _find_requests_from_same_command(
 def build_helm_warnings(deletion: Deletion) -> tuple[str, ...]:
     """Admission does not see the client, so each warning names the command that it is for."""
     target = deletion.target
-    if _HELM_RELEASE_ANNOTATION not in deletion.annotations or not _SHELL_SAFE_NAME.fullmatch(
-        target.name
-    ):
+    if _HELM_RELEASE_ANNOTATION not in deletion.annotations:
+        return ()
+    if not _SHELL_SAFE_NAME.fullmatch(target.name):
         return ()
     return (
         "If you ran helm uninstall, it may have deleted other objects. Do not delete Helm's release Secrets: ask the person you work for to undo the uninstall.",

@@ -1,5 +1,6 @@
-"""Classifies an admission request by the kind of protected change that it makes, if any
-(docs/rules.md, What is guarded).
+"""Classifies an admission request by the protected change that it makes, if any.
+
+docs/rules.md, What is guarded, lists these changes.
 """
 
 from collections.abc import Mapping
@@ -40,18 +41,15 @@ class UnrecognizedRequest:
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """A request that deletes an object, or is treated like its deletion. `labels` are those of the
-    old object.
-
-    The environments of `protecting_namespace` apply to it. For a PersistentVolume, this is the
-    namespace of its PVC.
-    """
+    """A request that deletes an object, or is treated like its deletion."""
 
     target: Target
     change: Change
     labels: Mapping[str, str]
+    """Those of the old object, like `annotations`."""
     annotations: Mapping[str, str]
     protecting_namespace: str
+    """The namespace whose environments apply. For a PersistentVolume, that of its PVC."""
     scale_to_zero: Change | None = None
     """Set if the request only scales to zero.
 
@@ -98,17 +96,14 @@ class ConfigResourceWrite:
 
 @dataclass(frozen=True, slots=True)
 class StatefulSetShrink:
-    """A change after which a StatefulSet may lose PVCs: fewer replicas, an autoscaler, or a `new`
-    StatefulSet that adopts existing PVCs.
-
-    `owned` is set if the update also gives an autoscaler a new owner. The update then requires the
-    same approval as deleting the autoscaler. `scales_to_zero` means that no replica is left.
-    """
+    """A change after which a StatefulSet may lose PVCs: fewer replicas, or an autoscaler."""
 
     target: Target
     stateful_set: Target
     new: JsonObject | None = None
+    """The StatefulSet, if the request creates it. It may adopt existing PVCs."""
     owned: Deletion | None = None
+    """Set if the update also gives an autoscaler a new owner, which counts as its deletion."""
     scales_to_zero: bool = False
 
 
@@ -164,9 +159,8 @@ def classify_request(request: Request) -> Classified:
 
     All kinds of objects have the same class for deletions: decision/coverage.py counts the losses.
 
-    The API server sends us only those other updates that stop an object, or after which a
-    controller deletes it (policies/webhooks/). Such an update needs the same signatures as the
-    deletion.
+    An update that has no class of its own counts as a deletion. The API server sends us only those
+    that scale an object to zero, or after which a controller deletes it (policies/webhooks/).
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
         return PodExec(_build_target(request))
@@ -174,39 +168,45 @@ def classify_request(request: Request) -> Classified:
         return _classify_stateful_set_scale_down(request)
     if request.kind in SCALABLE_KINDS and request.subresource == "scale":
         return ScaleToZero(_build_target(request))
-    # For built-in kinds, an update of the status subresource can also change the metadata.
-    gives_an_owner = (
-        request.subresource == "status"
-        and request.group != GROUP
-        and _adds_owner_reference(request)
-    )
-    if (
-        request.subresource
-        and (request.kind, request.subresource) != (NAMESPACES, "finalize")
-        and not gives_an_owner
-    ):
+    if request.subresource and not _is_deleting_subresource(request):
         return UnrecognizedRequest(
             f"Countersign has no rule for {request.kind}/{request.subresource}, so it should not have received this request. Ask your platform team to check its webhook configuration."
         )
     match request.operation:
         case Operation.DELETE if request.group != GROUP:
             return parse_deletion(request)
-        case Operation.UPDATE if (
-            request.kind == NAMESPACES
-            and not request.subresource
-            and not _adds_owner_reference(request)
-        ):
+        case Operation.UPDATE if _is_plain_namespace_update(request):
             return _classify_namespace_update(request)
         case Operation.UPDATE if request.group != GROUP:
             return parse_deletion(request)
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE if request.kind in CONFIG_KINDS:
-            return _classify_countersign_resource_write(request)
+            return _classify_config_write(request)
         case Operation.CREATE if request.kind == APPROVALS:
             return ApprovalCreation()
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE | Operation.CONNECT:
             return UnrecognizedRequest(
                 f"Countersign has no rule for {request.operation} of {request.kind}, so it should not have received this request. Ask your platform team to check its webhook configuration."
             )
+
+
+def _is_deleting_subresource(request: Request) -> bool:
+    """Whether the request is to a subresource through which it may cause a deletion."""
+    if request.kind == NAMESPACES and request.subresource == "finalize":
+        return True
+    # For built-in kinds, an update of the status subresource can also change the metadata.
+    return (
+        request.subresource == "status"
+        and request.group != GROUP
+        and _adds_owner_reference(request)
+    )
+
+
+def _is_plain_namespace_update(request: Request) -> bool:
+    return (
+        request.kind == NAMESPACES
+        and not request.subresource
+        and not _adds_owner_reference(request)
+    )
 
 
 def parse_deletion(request: Request) -> Deletion | UnrecognizedRequest:
@@ -216,47 +216,43 @@ def parse_deletion(request: Request) -> Deletion | UnrecognizedRequest:
             "The deletion names no object with a UID, so nobody can approve it. Report this to your platform team."
         )
     target = _build_target(request)
+    protecting_namespace = target.namespace
     row = KINDS.get(request.kind)
+    if row and row.namespace_field_path:
+        protecting_namespace = get_string(old, *row.namespace_field_path)
     return Deletion(
         target=target,
         change=Change(old=compute_deletion_digest(old)),
         labels=get_string_map(old, "metadata", "labels"),
         annotations=get_string_map(old, "metadata", "annotations"),
-        protecting_namespace=get_string(old, *row.namespace_field_path)
-        if row and row.namespace_field_path
-        else target.namespace,
+        protecting_namespace=protecting_namespace,
     )
 
 
 def _classify_namespace_update(
     request: Request,
 ) -> NamespaceRelabel | UnprotectedRequest | UnrecognizedRequest:
-    old, new = request.old_object, request.object
+    old = request.old_object
+    new = request.object
     if old is None or new is None or not request.target_uid:
         return UnrecognizedRequest(
             "The update of a namespace does not contain both the old and the new object. Report this to your platform team."
         )
-    before, after = (
-        get_string_map(old, "metadata", "labels"),
-        get_string_map(new, "metadata", "labels"),
-    )
+    before = get_string_map(old, "metadata", "labels")
+    after = get_string_map(new, "metadata", "labels")
     if before == after:
         return UnprotectedRequest()
-    return NamespaceRelabel(
-        _build_target(request),
-        _build_old_and_new_digests(old, new, generation=False),
-        before,
-        after,
-    )
+    change = _build_old_and_new_digests(old, new, generation=False)
+    return NamespaceRelabel(_build_target(request), change, before, after)
 
 
 def _adds_owner_reference(request: Request) -> bool:
     """Whether the garbage collector may now delete the object together with an owner."""
-    before, after = (
-        {get_string(owner, "uid") for owner in get_list(tree, "metadata", "ownerReferences")}
-        for tree in (request.old_object, request.object)
-    )
-    return not after <= before
+    return bool(_get_owner_uids(request.object) - _get_owner_uids(request.old_object))
+
+
+def _get_owner_uids(document: JsonObject | None) -> set[str]:
+    return {get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")}
 
 
 def is_only_scale_to_zero(request: Request) -> bool:
@@ -265,25 +261,21 @@ def is_only_scale_to_zero(request: Request) -> bool:
 
 
 def has_zero_replicas(request: Request) -> bool:
-    """In the `scale` subresource, a missing `replicas` field means zero."""
-    replicas = get_mapping(request.object, "spec").get(
-        "replicas", 0 if request.subresource == "scale" else 1
-    )
-    return (
-        request.kind in SCALABLE_KINDS and request.operation is Operation.UPDATE and replicas == 0
-    )
+    if request.kind not in SCALABLE_KINDS or request.operation is not Operation.UPDATE:
+        return False
+    # In the `scale` subresource, a missing `replicas` field means zero.
+    default = 0 if request.subresource == "scale" else 1
+    replicas: object = get_mapping(request.object, "spec").get("replicas", default)
+    return replicas == 0
 
 
 def is_load_balancer_removal(request: Request) -> bool:
     """Whether the update changes a Service of type LoadBalancer to another type."""
-    before, after = (
-        get_string(tree, "spec", "type") for tree in (request.old_object, request.object)
-    )
-    return (
-        request.kind == SERVICES
-        and request.operation is Operation.UPDATE
-        and before == "LoadBalancer" != after
-    )
+    if request.kind != SERVICES or request.operation is not Operation.UPDATE:
+        return False
+    before = get_string(request.old_object, "spec", "type")
+    after = get_string(request.object, "spec", "type")
+    return before == "LoadBalancer" and after != before
 
 
 def _can_scale_down_stateful_set(request: Request) -> bool:
@@ -293,34 +285,26 @@ def _can_scale_down_stateful_set(request: Request) -> bool:
 
 
 def _classify_stateful_set_scale_down(request: Request) -> StatefulSetShrink | UnrecognizedRequest:
+    target = _build_target(request)
     if request.kind == STATEFUL_SETS:
         new = request.object if request.operation is Operation.CREATE else None
-        return StatefulSetShrink(
-            _build_target(request),
-            _build_target(request),
-            new,
-            scales_to_zero=is_only_scale_to_zero(request),
-        )
+        return StatefulSetShrink(target, target, new, scales_to_zero=is_only_scale_to_zero(request))
+    # The target is an autoscaler.
     name = get_string(request.object, "spec", "scaleTargetRef", "name")
     stateful_set = Target(
         STATEFUL_SETS.group, "v1", STATEFUL_SETS.resource, name, request.namespace
     )
-    owned = (
-        parse_deletion(request)
-        if request.operation is Operation.UPDATE and _adds_owner_reference(request)
-        else None
-    )
-    return (
-        owned
-        if isinstance(owned, UnrecognizedRequest)
-        else StatefulSetShrink(_build_target(request), stateful_set, owned=owned)
-    )
+    if request.operation is not Operation.UPDATE or not _adds_owner_reference(request):
+        return StatefulSetShrink(target, stateful_set)
+    deletion = parse_deletion(request)
+    if isinstance(deletion, UnrecognizedRequest):
+        return deletion
+    return StatefulSetShrink(target, stateful_set, owned=deletion)
 
 
-def _classify_countersign_resource_write(
-    request: Request,
-) -> ConfigResourceWrite | UnrecognizedRequest:
-    old, new = request.old_object, request.object
+def _classify_config_write(request: Request) -> ConfigResourceWrite | UnrecognizedRequest:
+    old = request.old_object
+    new = request.object
     match request.operation:
         case Operation.CREATE if new is not None:
             if not request.target_name:

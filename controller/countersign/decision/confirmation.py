@@ -1,5 +1,6 @@
-"""A confirmation allows a person's own request: they touch a key, which an agent that uses their
-credentials cannot do (docs/rules.md, Confirmations).
+"""Confirmations, with which a person allows their own request (docs/rules.md, Confirmations).
+
+The person touches a key, which an agent that uses their credentials cannot do.
 
 It is not an approval. It counts only for the requester, and only if every environment that applies
 accepts confirmations. It never counts for an agent, a machine, or a change to our custom resources.
@@ -38,15 +39,16 @@ def find_confirmer_of_request(
     now: datetime,
     who: Actor | None = None,
 ) -> Reviewer | None:
-    """The Reviewer who may confirm the change request: its requester, if one of their confirming
-    keys is currently valid.
+    """The Reviewer who may confirm the change request, who can only be its requester.
 
-    `actor` is the user who sends the admission request now, or None if that is unknown.
+    `who` sends the admission request now, and is None outside of a decision.
     """
-    asker = who or snapshot.directory.identify_username(request.requester.username)
-    if request.requester.agents or asker.username != request.requester.username:
+    requester = request.requester
+    if who is None:
+        who = snapshot.directory.identify_username(requester.username)
+    if requester.agents or who.username != requester.username:
         return None
-    return find_confirmer(asker, request.target, environments, snapshot, now)
+    return find_confirmer(who, request.target, environments, snapshot, now)
 
 
 def find_confirmer(
@@ -56,44 +58,30 @@ def find_confirmer(
     snapshot: Snapshot,
     now: datetime,
 ) -> Reviewer | None:
-    """The requester's Reviewer, if their own confirmation would currently allow a change to this
-    target; otherwise None.
-    """
-    applicable = tuple(environments)
-    if (
-        not isinstance(who, Human)
-        or target.group == GROUP
-        or not applicable
-        or not all(each.people_confirm for each in applicable)
-    ):
+    """The requester's Reviewer, if their confirmation would now allow a change to this target."""
+    if not isinstance(who, Human) or target.group == GROUP:
+        return None
+    environments = tuple(environments)
+    if not environments or not all(each.people_confirm for each in environments):
         return None
     reviewer = snapshot.reviewers.get(who.reviewer)
-    return (
-        reviewer
-        if reviewer is not None
-        and any(
-            _is_valid_self_confirmation_key(key, applicable, snapshot, now)
-            for key in reviewer.confirming_keys
-        )
-        else None
-    )
+    if reviewer is None:
+        return None
+    if any(_can_confirm_with(key, environments, snapshot, now) for key in reviewer.confirming_keys):
+        return reviewer
+    return None
 
 
-def _is_valid_self_confirmation_key(
+def _can_confirm_with(
     key: ReviewerKey,
     environments: Iterable[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
 ) -> bool:
-    """Whether the key has not expired, is accepted by these environments and, if it is a passkey,
-    belongs to this cluster's web UI.
-    """
+    if key.not_after is not None and now >= key.not_after:
+        return False
     public = try_parse_public_key(key.public_key)
-    if (
-        public is None
-        or (key.not_after is not None and now >= key.not_after)
-        or check_passkey_host(public, snapshot.web_ui)
-    ):
+    if public is None or check_passkey_host(public, snapshot.web_ui):
         return False
     return is_key_type_accepted(environments, is_hardware_key=public.hardware)
 
@@ -101,8 +89,9 @@ def _is_valid_self_confirmation_key(
 def is_key_type_accepted(
     environments: Iterable[ProtectedEnvironment], *, is_hardware_key: bool
 ) -> bool:
-    """Whether these environments accept such a key for confirmations. A passkey may be a copy, so
-    `hardwareKeysOnly` excludes it.
+    """Whether these environments accept such a key for confirmations.
+
+    A passkey may be a copy, so `hardwareKeysOnly` excludes it.
     """
     return is_hardware_key or not any(each.approvals.hardware_keys_only for each in environments)
 
@@ -117,28 +106,24 @@ def find_valid_self_confirmation(
     """The earliest valid confirmation, or None."""
     if reviewer is None:
         return None
-    votes, applicable = [], tuple(environments)
+    environments = tuple(environments)
+    votes = []
     for approval in snapshot.approvals.get(request.meta.name, ()):
+        if approval.verdict is not ReviewerVerdict.CONFIRM:
+            continue
+        if approval.reviewer != reviewer.meta.name:
+            continue
         created = approval.meta.created
-        if (
-            approval.verdict is not ReviewerVerdict.CONFIRM
-            or approval.reviewer != reviewer.meta.name
-            or created is None
-        ):
+        if created is None or created > request.expires_at:
             continue
         try:
+            statement = rebuild_statement(request, snapshot)
             key, public = verify_approval_signature(
-                approval,
-                reviewer,
-                rebuild_statement(request, snapshot),
-                now,
-                snapshot.web_ui,
+                approval, reviewer, statement, now, snapshot.web_ui
             )
         except ApprovalRefused:
             continue
-        if created <= request.expires_at and is_key_type_accepted(
-            applicable, is_hardware_key=public.hardware
-        ):
+        if is_key_type_accepted(environments, is_hardware_key=public.hardware):
             votes.append(
                 Vote(approval.meta.name, reviewer.meta.name, key.name, public.hardware, created)
             )

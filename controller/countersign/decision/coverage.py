@@ -1,4 +1,8 @@
-"""Determines which environments require approval for a protected change by a given requester."""
+"""Determines which environments require approval for a protected change by a given requester.
+
+There are two steps. A `find_environments_…` function finds the environments that cover the change.
+`select_applicable_environments` then keeps those that require approval from this requester.
+"""
 
 from dataclasses import dataclass
 from typing import TypeAlias
@@ -15,6 +19,7 @@ from countersign.api.protected_kinds import (
 from countersign.api.types import (
     Losses,
     Mode,
+    Namespace,
     Profile,
     Protect,
     ProtectedEnvironment,
@@ -45,121 +50,134 @@ def find_environments_for_deletion(
     profile: Profile = Profile.STANDARD,
     losses: Losses | None = None,
 ) -> Environments:
-    """The environments that apply to a deletion by this requester.
+    """The environments that cover a deletion by this requester.
 
-    Raises CannotDecideError if a namespace's labels are unknown.
-
-    `losses` are the target's, or None if they were not counted.
+    `losses` are the target's, or None if they were not counted. Raises CannotDecideError if a
+    namespace's labels are unknown.
     """
-    everything, kind = snapshot.environments.values(), deletion.kind
+    target = deletion.target
+    kind = deletion.kind
     if kind == NAMESPACES:
-        return snapshot.covering.find_for_namespace(deletion.target.name, deletion.labels)
-    if (
-        str(kind) == "configmaps"
-        and isinstance(who, Human)
-        and not deletion.labels.keys().isdisjoint((LABEL_KEPT, LABEL_HISTORY))
-    ):
-        # This ConfigMap stores data for `undo`, and the `discard` command deletes it. Its
-        # annotation names the environments that protect it.
-        retaining_environments = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
-        return _add_default_environment(
-            tuple(
-                e
-                for e in everything
-                if e.meta.name in retaining_environments or kind in e.resources
-            ),
-            snapshot,
-        )
-    takes_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
-    kinds = {kind, *(each.kind for each in (losses.workloads if losses else ()))}
-    runs = not kinds.isdisjoint(RUNNING_KINDS) or (
+        return snapshot.covering.find_for_namespace(target.name, deletion.labels)
+    if isinstance(who, Human) and _is_undo_data(deletion):
+        return _find_environments_for_undo_data(deletion, snapshot)
+
+    # Every environment protects data. Each one chooses which other kinds it protects.
+    destroys_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
+    kinds = {kind}
+    if losses:
+        kinds.update(each.kind for each in losses.workloads)
+    stops_workloads = not kinds.isdisjoint(RUNNING_KINDS) or (
         kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(who, Agent)
     )
 
     def protects_kind(environment: ProtectedEnvironment) -> bool:
-        return not kinds.isdisjoint(environment.resources) or (
-            runs and are_workloads_protected(environment, who, profile)
-        )
+        if not kinds.isdisjoint(environment.resources):
+            return True
+        return stops_workloads and are_workloads_protected(environment, who, profile)
 
-    def applies_to_deletion(environment: ProtectedEnvironment) -> bool:
-        return takes_data or protects_kind(environment)
+    if target.namespace:
+        covering = _find_namespace_environments(deletion.protecting_namespace, snapshot)
+        return tuple(each for each in covering if destroys_data or protects_kind(each))
 
-    if deletion.target.namespace:
-        return tuple(
-            filter(
-                applies_to_deletion,
-                _find_namespace_environments(deletion.protecting_namespace, snapshot),
-            )
-        )
+    # The target is cluster-scoped.
     if kind == CRDS:
-        defining = (
-            e
-            for e in everything
-            if any(str(each) == deletion.target.name for each in (*DATA_KINDS, *e.resources))
-        )
-        return _add_default_environment(tuple(defining), snapshot)
-    if takes_data:
-        named = {deletion.protecting_namespace, *(losses.namespaces if losses else ())}
-        affected = [
-            each
-            for each in snapshot.namespaces.values()
-            if each.meta.name in named or deletion.target.uid in each.owners
-        ]
-        touched = (
-            e
-            for e in everything
-            if protects_kind(e)
-            or any(e.covers_namespace(each.meta.name, each.labels) for each in affected)
-        )
-        return _add_default_environment(tuple(touched), snapshot)
-    return tuple(filter(applies_to_deletion, everything))
+        return _find_environments_for_crd(target.name, snapshot)
+    if not destroys_data:
+        return tuple(each for each in snapshot.environments.values() if protects_kind(each))
+    affected = _find_namespaces_losing_data(deletion, losses, snapshot)
+    found = []
+    for environment in snapshot.environments.values():
+        covers = (environment.covers_namespace(each.meta.name, each.labels) for each in affected)
+        if protects_kind(environment) or any(covers):
+            found.append(environment)
+    return _add_default_environment(tuple(found), snapshot)
+
+
+def _is_undo_data(deletion: Deletion) -> bool:
+    """Whether the target is a ConfigMap that stores data for `undo`, which `discard` deletes."""
+    if str(deletion.kind) != "configmaps":
+        return False
+    return LABEL_KEPT in deletion.labels or LABEL_HISTORY in deletion.labels
+
+
+def _find_environments_for_undo_data(deletion: Deletion, snapshot: Snapshot) -> Environments:
+    """The ConfigMap's annotation names the environments that protect it."""
+    named = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
+    found = tuple(
+        each
+        for each in snapshot.environments.values()
+        if each.meta.name in named or deletion.kind in each.resources
+    )
+    return _add_default_environment(found, snapshot)
+
+
+def _find_environments_for_crd(name: str, snapshot: Snapshot) -> Environments:
+    """Deleting a CRD deletes all its objects, so the environments that protect their kind apply."""
+    found = tuple(
+        each
+        for each in snapshot.environments.values()
+        if any(str(kind) == name for kind in (*DATA_KINDS, *each.resources))
+    )
+    return _add_default_environment(found, snapshot)
+
+
+def _find_namespaces_losing_data(
+    deletion: Deletion, losses: Losses | None, snapshot: Snapshot
+) -> list[Namespace]:
+    """The namespaces whose data is deleted with a cluster-scoped target, and those that it owns."""
+    names = {deletion.protecting_namespace}
+    if losses:
+        names.update(losses.namespaces)
+    return [
+        each
+        for each in snapshot.namespaces.values()
+        if each.meta.name in names or deletion.target.uid in each.owners
+    ]
 
 
 def find_environments_exited_by_label_change(
-    namespace_label_change: NamespaceRelabel, snapshot: Snapshot
+    relabel: NamespaceRelabel, snapshot: Snapshot
 ) -> Environments:
     """The environments that a namespace would leave because of its new labels (invariant 10)."""
-    name = namespace_label_change.target.name
-    return tuple(
-        e
-        for e in snapshot.covering.find_for_namespace(name, namespace_label_change.before)
-        if not e.covers_namespace(name, namespace_label_change.after)
-    )
+    name = relabel.target.name
+    before = snapshot.covering.find_for_namespace(name, relabel.before)
+    return tuple(each for each in before if not each.covers_namespace(name, relabel.after))
 
 
 def find_environments_for_service_account_use(namespace: str, snapshot: Snapshot) -> Environments:
-    """The environments whose reviewers approve the use of a ServiceAccount: those of its namespace,
-    else `default`, else all that enforce.
+    """The environments whose reviewers approve the use of a ServiceAccount.
 
-    Those that list a cloud account in the namespace are added.
+    These are the namespace's environments, if one of them enforces; else `default`, if it enforces;
+    else all environments. Those that list a cloud account in the namespace are added.
     """
-    everything = tuple(snapshot.environments.values())
-    choices = (
-        _find_namespace_environments(namespace, snapshot),
-        _add_default_environment((), snapshot),
-    )
-    found = next(
-        (each for each in choices if any(e.mode is Mode.ENFORCE for e in each)), everything
-    )
-    return (
-        *found,
-        *(e for e in find_environments_with_cloud_account(namespace, snapshot) if e not in found),
-    )
+    found = _find_namespace_environments(namespace, snapshot)
+    if not _does_any_enforce(found):
+        found = _add_default_environment((), snapshot)
+    if not _does_any_enforce(found):
+        found = tuple(snapshot.environments.values())
+    with_account = find_environments_with_cloud_account(namespace, snapshot)
+    return found + tuple(each for each in with_account if each not in found)
+
+
+def _does_any_enforce(environments: Environments) -> bool:
+    return any(each.mode is Mode.ENFORCE for each in environments)
 
 
 def find_environments_with_cloud_account(
     namespace: str, snapshot: Snapshot, name: str = ""
 ) -> Environments:
-    """The environments that require approval for this cloud account or, without a name, for any
-    cloud account in the namespace.
+    """The environments that require approval for this cloud account.
+
+    Without a name, any cloud account in the namespace counts.
     """
-    with_any = (e for e in snapshot.environments.values() if e.cloud_accounts)
+    with_any = (each for each in snapshot.environments.values() if each.cloud_accounts)
     return tuple(
-        e
-        for e in with_any
+        environment
+        for environment in with_any
         if any(
             each.namespace == namespace and name in ("", each.name)
-            for each in e.protected_cloud_accounts
+            for each in environment.protected_cloud_accounts
         )
     )
 
@@ -170,8 +188,8 @@ def find_protected_cloud_accounts(
     """The environments' entries for one cloud account that require approval."""
     return [
         each
-        for e in find_environments_with_cloud_account(namespace, snapshot)
-        for each in e.protected_cloud_accounts
+        for environment in find_environments_with_cloud_account(namespace, snapshot)
+        for each in environment.protected_cloud_accounts
         if (each.namespace, each.name) == (namespace, account_name)
     ]
 
@@ -179,31 +197,33 @@ def find_protected_cloud_accounts(
 def select_applicable_environments(
     environments: Environments, who: Actor, user: UserInfo
 ) -> ApplicableEnvironments:
-    """Selects the environments that require approval from this requester, and those that exempt the
-    requester.
-    """
-    barring = tuple(e for e in environments if does_actor_need_approval(e.protect_from, who))
-    excepted = tuple(e for e in barring if _is_exempt_from_environment(e, who, user))
-    return ApplicableEnvironments(
-        tuple(environment for environment in barring if environment not in excepted), excepted
-    )
+    """Select the environments that require approval from this requester, or list it in `except`."""
+    requiring = []
+    excepted = []
+    for environment in environments:
+        if not does_actor_need_approval(environment.protect_from, who):
+            continue
+        if _is_exempt_from_environment(environment, who, user):
+            excepted.append(environment)
+        else:
+            requiring.append(environment)
+    return ApplicableEnvironments(tuple(requiring), tuple(excepted))
 
 
-def does_actor_need_approval(protection_level: ProtectFrom, who: Actor) -> bool:
+def does_actor_need_approval(protect_from: ProtectFrom, who: Actor) -> bool:
     match who:
         case Agent():
             return True
         case Human():
-            return protection_level in (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
+            return protect_from in (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
         case Machine(builtin=builtin):
-            return protection_level is ProtectFrom.EVERYONE and not builtin
+            return protect_from is ProtectFrom.EVERYONE and not builtin
 
 
 def are_workloads_protected(
     environment: ProtectedEnvironment, who: Actor, profile: Profile
 ) -> bool:
-    """Whether this requester needs approval to delete workloads, and the Services and routes that
-    expose them.
+    """Whether this requester needs approval to delete workloads, and their Services and routes.
 
     Machines never do, because they replace these objects routinely.
     """
@@ -224,12 +244,12 @@ def find_reviewer_environments(
     With `for_self_confirmation`, also those that accept confirmations, regardless of teams.
     """
     return tuple(
-        e
-        for e in snapshot.environments.values()
-        if e is snapshot.default_environment
-        or (for_self_confirmation and e.people_confirm)
-        or not e.approvals.teams
-        or any(team in e.approvals.teams for team in reviewer.teams)
+        environment
+        for environment in snapshot.environments.values()
+        if environment is snapshot.default_environment
+        or (for_self_confirmation and environment.people_confirm)
+        or not environment.approvals.teams
+        or any(team in environment.approvals.teams for team in reviewer.teams)
     )
 
 
@@ -242,7 +262,9 @@ def _find_namespace_environments(namespace: str, snapshot: Snapshot) -> Environm
 
 def _add_default_environment(environments: Environments, snapshot: Snapshot) -> Environments:
     default = snapshot.default_environment
-    return environments if default is None or default in environments else (default, *environments)
+    if default is None or default in environments:
+        return environments
+    return (default, *environments)
 
 
 def _is_exempt_from_environment(

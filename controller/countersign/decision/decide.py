@@ -36,7 +36,7 @@ from countersign.decision.coverage import (
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
 from countersign.decision.identify import Actor, Agent, Human, Machine
-from countersign.decision.own_work import is_own_work, list_creator_names
+from countersign.decision.own_work import OwnWorkCheck, list_creator_names
 from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.response import Reason
@@ -213,8 +213,7 @@ def _select_enforcing(environments: Environments) -> Environments:
 def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> bool:
     if not isinstance(facts.change, Deletion):
         return False
-    return is_own_work(
-        environment,
+    check = OwnWorkCheck(
         facts.change,
         facts.created,
         list_creator_names(facts.who, facts.user.username),
@@ -222,6 +221,7 @@ def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> boo
         facts.losses.get(facts.change.target),
         facts.snapshot,
     )
+    return check.passes_in(environment)
 
 
 def _evaluate_current_round(facts: DecisionFacts, environments: Environments) -> _Round | None:

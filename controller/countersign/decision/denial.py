@@ -79,159 +79,197 @@ class DenialContext:
 def deny_pending_approval(
     context: DenialContext,
     request: ChangeRequest,
-    request_state: RequestState | None,
+    state: RequestState | None,
     previous_outcome: str = "",
     advice: DenialAdvice = NO_ADVICE,
 ) -> AdmissionAnswer:
-    """The denial of a request that is waiting for approval. `previous_outcome` says how the
-    previous round ended, if there was one.
+    """The denial of a request that is waiting for approval.
+
+    `previous_outcome` says how the previous round ended, if there was one.
     """
-    name, context = (
-        request.meta.name,
-        replace(context, operation="STOP") if request.is_scale_to_zero else context,
-    )
-    votes = request_state.tally.displayed_approval_count if request_state else 0
-    required = request_state.tally.required if request_state else request.required
-    until = (
-        f", until {_format_time_to_minute(request.expires_at)}"
-        if isinstance(context.who, Human)
-        else ""
-    )
-    needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
-    # Mention the PVCs, because they can be why an agent may not delete even its own namespace.
-    if request.target.resource == "namespaces" and (claims := request.losses.volumes):
-        needs += f" It would also delete {claims} {'PVC' if claims == 1 else 'PVCs'}."
-    if request.target.resource == "namespaces" and request.operation == "UPDATE":
-        left = format_truncated_list(request.environments, _MAX_NAMES_LISTED)
-        needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
-    if request.is_triggered_deletion:
-        needs += f" A label or annotation in this update counts as a deletion: {''.join(request.change.lines[:1])} Without it, the rest needs no approval."
-    if previous_outcome:
-        needs += f" The previous round has ended: {previous_outcome}."
-    # The change request's name comes first in the message, because the API server truncates long
-    # warnings.
-    waiting = f"{sentences.AWAITS_APPROVAL}: {name}."
-    causes = _build_denial_status_causes("Pending", name, needs_human=True)
-    able = request_state.tally.remaining_reviewers if request_state else ()
-    who = f"Who can approve: {format_truncated_list(able, _MAX_NAMES_LISTED) or 'nobody'}."
-    helm = tuple(f"countersign: {each}" for each in advice.helm)
-    in_place = f" {UPDATE_IN_PLACE}" if advice.in_place else ""
+    if request.is_scale_to_zero:
+        context = replace(context, operation="STOP")
+    pending = _PendingDenial(context, request, state, previous_outcome, advice)
     match context.who:
         case Agent() | Machine() if advice.is_repeat and not previous_outcome:
-            answer = _build_denial(
-                Reason.PENDING,
-                causes,
-                f"{waiting} It needs approval too. Report it; try no workaround.{in_place}",
-            )
-            return replace(answer, warnings=(*answer.warnings, *helm) if helm else ())
-        case Agent() | Machine():
-            report = _REPORT_NAME_ADVICE
-            if isinstance(context.who, Machine):
-                report = _REPORT_NAME_TO_REVIEWER_ADVICE
-            answer = _build_denial(
-                Reason.PENDING,
-                causes,
-                f"{waiting} {report} {context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
-                " ".join(
-                    filter(
-                        None, (needs + in_place, *advice.sentences, _format_wait_instruction(name))
-                    )
-                ),
-            )
-            gist = f"countersign: {waiting} {report} {_format_wait_instruction('NAME')}"
-            return replace(answer, warnings=(gist, *helm) if helm else ())
-        case Human() if request_state and request_state.tally.confirmer:
-            next_time = (
-                " Next time, kubectl countersign delete does both steps at once."
-                if context.operation == "DELETE"
-                else ""
-            )
-            return _build_denial(
-                Reason.PENDING,
-                causes,
-                f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {context.not_done_message}.{in_place}",
-                f"If you are {request_state.tally.confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
-                f"Once you have confirmed it (until {_format_time_to_minute(request.expires_at)}), run your command again.{next_time}",
-            )
-        case Human(reviewer=reviewer):
-            if not reviewer:
-                needs += (
-                    " You are not a registered Reviewer, so it needs one more approval than usual."
-                )
-            if advice.can_confirm:
-                needs += f" {_GET_A_KEY}"
-            if request_state and len(request_state.tally.eligible) < required:
-                needs += f" {_TOO_FEW_REVIEWERS}"
-            return _build_denial(
-                Reason.PENDING,
-                causes,
-                f"{waiting} {_IF_AGENT} stop here: tell the person you work for, and try no workaround. "
-                f"If you are a person, give this name to a reviewer. {context.not_done_message}.",
-                f"{needs}{in_place} {who} Send them this command:",
-                f"  kubectl countersign approve {name}",
-                f"Once it is approved, run your command again. To wait for the decision: kubectl wait --for=condition=Settled {_RESOURCE}/{name}",
-            )
+            return pending.build_repeat()
+        case Agent():
+            return pending.build_for_program(_REPORT_NAME_ADVICE)
+        case Machine():
+            return pending.build_for_program(_REPORT_NAME_TO_REVIEWER_ADVICE)
+        case Human() if state and state.tally.confirmer:
+            return pending.build_for_confirmer(state.tally.confirmer)
+        case Human():
+            return pending.build_for_human(context.who)
+
+
+@dataclass(frozen=True, slots=True)
+class _PendingDenial:
+    """The versions of `deny_pending_approval` for each kind of reader, and their common parts."""
+
+    context: DenialContext
+    request: ChangeRequest
+    state: RequestState | None
+    previous_outcome: str
+    advice: DenialAdvice
+
+    def build_repeat(self) -> AdmissionAnswer:
+        """One line is enough, because the same command has just got the whole message."""
+        answer = self._build(
+            f"{self._opening} It needs approval too. Report it; try no workaround.{self._in_place}"
+        )
+        return self._warn_only_for_helm(answer, *answer.warnings)
+
+    def build_for_program(self, report: str) -> AdmissionAnswer:
+        """For an agent or a machine. `report` says who should get the change request's name."""
+        name = self.request.meta.name
+        needs = self._describe_needs() + self._in_place
+        details = (needs, *self.advice.sentences, _format_wait_instruction(name))
+        answer = self._build(
+            f"{self._opening} {report} {self.context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+            " ".join(each for each in details if each),
+        )
+        gist = f"countersign: {self._opening} {report} {_format_wait_instruction('NAME')}"
+        return self._warn_only_for_helm(answer, gist)
+
+    def build_for_confirmer(self, confirmer: str) -> AdmissionAnswer:
+        name = self.request.meta.name
+        next_time = ""
+        if self.context.operation == "DELETE":
+            next_time = " Next time, kubectl countersign delete does both steps at once."
+        return self._build(
+            f"{sentences.AWAITS_CONFIRMATION}: {name}. {_IF_AGENT} stop here: tell the person you work for, and try no workaround. {self.context.not_done_message}.{self._in_place}",
+            f"If you are {confirmer}, review the change and confirm it by touching your key: kubectl countersign confirm {name}",
+            f"Once you have confirmed it (until {_format_time_to_minute(self.request.expires_at)}), run your command again.{next_time}",
+        )
+
+    def build_for_human(self, who: Human) -> AdmissionAnswer:
+        name = self.request.meta.name
+        needs = self._describe_needs()
+        if not who.reviewer:
+            needs += " You are not a registered Reviewer, so it needs one more approval than usual."
+        if self.advice.can_confirm:
+            needs += f" {_GET_A_KEY}"
+        if self.state and len(self.state.tally.eligible) < self.state.tally.required:
+            needs += f" {_TOO_FEW_REVIEWERS}"
+        remaining = self.state.tally.remaining_reviewers if self.state else ()
+        able = (
+            f"Who can approve: {format_truncated_list(remaining, _MAX_NAMES_LISTED) or 'nobody'}."
+        )
+        return self._build(
+            f"{self._opening} {_IF_AGENT} stop here: tell the person you work for, and try no workaround. "
+            f"If you are a person, give this name to a reviewer. {self.context.not_done_message}.",
+            f"{needs}{self._in_place} {able} Send them this command:",
+            f"  kubectl countersign approve {name}",
+            f"Once it is approved, run your command again. To wait for the decision: kubectl wait --for=condition=Settled {_RESOURCE}/{name}",
+        )
+
+    @property
+    def _opening(self) -> str:
+        """The change request's name comes first, because the API server truncates long warnings."""
+        return f"{sentences.AWAITS_APPROVAL}: {self.request.meta.name}."
+
+    @property
+    def _in_place(self) -> str:
+        return f" {UPDATE_IN_PLACE}" if self.advice.in_place else ""
+
+    def _describe_needs(self) -> str:
+        """How many approvals the change needs, and why, if that may come as a surprise."""
+        request = self.request
+        votes = 0
+        required = request.required
+        if self.state:
+            votes = self.state.tally.displayed_approval_count
+            required = self.state.tally.required
+        until = ""
+        if isinstance(self.context.who, Human):
+            until = f", until {_format_time_to_minute(request.expires_at)}"
+        needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
+        # Mention the PVCs, because they can be why an agent may not delete even its own namespace.
+        if request.target.resource == "namespaces" and (pvcs := request.losses.volumes):
+            needs += f" It would also delete {pvcs} {'PVC' if pvcs == 1 else 'PVCs'}."
+        if request.target.resource == "namespaces" and request.operation == "UPDATE":
+            left = format_truncated_list(request.environments, _MAX_NAMES_LISTED)
+            needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
+        if request.is_triggered_deletion:
+            needs += f" A label or annotation in this update counts as a deletion: {''.join(request.change.lines[:1])} Without it, the rest needs no approval."
+        if self.previous_outcome:
+            needs += f" The previous round has ended: {self.previous_outcome}."
+        return needs
+
+    def _build(self, *lines: str) -> AdmissionAnswer:
+        causes = _build_causes("Pending", self.request.meta.name, needs_human=True)
+        return _build_denial(Reason.PENDING, causes, *lines)
+
+    def _warn_only_for_helm(self, answer: AdmissionAnswer, *gist: str) -> AdmissionAnswer:
+        """Helm shows only warnings. Other tools show the message, which a warning would repeat."""
+        if not self.advice.helm:
+            return replace(answer, warnings=())
+        helm = (f"countersign: {each}" for each in self.advice.helm)
+        return replace(answer, warnings=(*gist, *helm))
 
 
 def deny_rejected_request(
-    context: DenialContext,
-    request: ChangeRequest,
-    rejection_message: str,
-    rejected_until: datetime | None,
+    context: DenialContext, request: ChangeRequest, why: str, until: datetime | None
 ) -> AdmissionAnswer:
+    """`why` says who rejected the change request, and `until` is the end of the cool-off."""
     name = request.meta.name
-    by_human = isinstance(context.who, Human)
-    again = (
-        f" You may request it again after {_format_time_to_minute(rejected_until)}{'' if by_human else ', if the person you work for wants that'}."
-        if rejected_until
-        else ""
-    )
+    if isinstance(context.who, Human):
+        stop = f"{_IF_AGENT} stop"
+        condition = ""
+    else:
+        stop = "Stop"
+        condition = ", if the person you work for wants that"
+    again = ""
+    if until:
+        again = f" You may request it again after {_format_time_to_minute(until)}{condition}."
     return _build_denial(
         Reason.REJECTED,
-        _build_denial_status_causes("Rejected", name, needs_human=True),
-        f"REJECTED BY A HUMAN: {name}. {f'{_IF_AGENT} stop' if by_human else 'Stop'} here, and tell the person you work for. {context.not_done_message}.",
-        f"{rejection_message}.{again} Do not try a workaround: the reviewer rejected the change itself.",
+        _build_causes("Rejected", name, needs_human=True),
+        f"REJECTED BY A HUMAN: {name}. {stop} here, and tell the person you work for. {context.not_done_message}.",
+        f"{why}.{again} Do not try a workaround: the reviewer rejected the change itself.",
         f"The change was rejected. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
 
 
 def deny_workaround_after_denial(
-    namespace_block: FollowUpBlock,
+    block: FollowUpBlock,
     verb: str,
-    attempted_target: Target,
+    attempted: Target,
     helm_warnings: Sequence[str] = (),
 ) -> AdmissionAnswer:
-    """The follow-up denial. `verb`: what the agent has tried, from `follow_up.ending`, or evict.
+    """The follow-up denial.
 
+    `verb` is what the agent has tried: the result of `follow_up.get_destructive_verb`, or "evict".
     The warning names no object, so that kubectl prints it only once for a whole command.
     """
-    name, target = namespace_block.request.meta.name, namespace_block.request.target
+    name = block.request.meta.name
+    target = block.request.target
     namespace = target.name if target.kind == NAMESPACES else target.namespace
     rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
-    if namespace_block.until is None:
-        outcome, opening = "Pending", f"{sentences.AWAITS_APPROVAL}: {name}."
+    if block.until is None:
+        outcome = "Pending"
+        opening = f"{sentences.AWAITS_APPROVAL}: {name}."
         then = f"While that request is pending, {rule}. Tell the person you work for, who can withdraw it."
     else:
-        outcome, words = (
-            ("Rejected", "REJECTED BY A HUMAN")
-            if namespace_block.rejected
-            else ("Refused", "WITHDRAWN BY YOU")
-        )
+        if block.rejected:
+            outcome = "Rejected"
+            words = "REJECTED BY A HUMAN"
+            lift = ""
+        else:
+            outcome = "Refused"
+            words = "WITHDRAWN BY YOU"
+            lift = ", who can end this by withdrawing the request too"
         opening = f"{words}: {name}."
-        lift = (
-            "" if namespace_block.rejected else ", who can end this by withdrawing the request too"
-        )
-        then = f"Until {_format_time_to_minute(namespace_block.until)}, {rule}. Stop, and tell the person you work for{lift}."
+        then = f"Until {_format_time_to_minute(block.until)}, {rule}. Stop, and tell the person you work for{lift}."
     # When a node drain is denied, explain that the node runs pods of the blocked namespace.
-    why = (
-        f", because the node runs pods of {namespace}"
-        if attempted_target.namespace != namespace
-        else ""
-    )
+    why = ""
+    if attempted.namespace != namespace:
+        why = f", because the node runs pods of {namespace}"
     answer = _build_denial(
         Reason.AFTER_REFUSAL,
-        _build_denial_status_causes(outcome, name, needs_human=True),
-        f"{opening} {_NOT_DONE[verb]}: {_format_kind_and_name(attempted_target)}{why}. {then}",
+        _build_causes(outcome, name, needs_human=True),
+        f"{opening} {_NOT_DONE[verb]}: {_format_kind_and_name(attempted)}{why}. {then}",
     )
     gist = f"{opening} Stop and tell the person you work for. For now, {rule}."
     return replace(
@@ -247,17 +285,15 @@ def deny_until_volumes_are_retained(
     That takes a few seconds.
     """
     name = request.meta.name if request else ""
-    state = f"{sentences.AWAITS_RETENTION}: {name}" if name else "NOT KEPT YET"
+    opening = f"{sentences.AWAITS_RETENTION}: {name}" if name else "NOT KEPT YET"
+    why = "Countersign first retains the data, so that the deletion can be undone."
+    if volumes:
+        why += f" These volumes are not retained yet: {format_truncated_list(volumes, _MAX_NAMES_LISTED)}."
     return _build_denial(
         Reason.NOT_KEPT,
-        _build_denial_status_causes("NotKept", name, needs_human=False),
-        f"{state}. Retry in 10 seconds. {context.not_done_message}.",
-        "Countersign first retains the data, so that the deletion can be undone."
-        + (
-            f" These volumes are not retained yet: {format_truncated_list(volumes, _MAX_NAMES_LISTED)}."
-            if volumes
-            else ""
-        ),
+        _build_causes("NotKept", name, needs_human=False),
+        f"{opening}. Retry in 10 seconds. {context.not_done_message}.",
+        why,
         "The data is not retained yet: retry in 10 seconds. If this lasts for several minutes, tell the person you work for that "
         "Countersign's operator may be down.",
     )
@@ -270,7 +306,7 @@ def deny_because_history_is_unwritable(
     name = request.meta.name if request else ""
     return _build_denial(
         Reason.NOT_KEPT,
-        _build_denial_status_causes("NotKept", name, needs_human=True),
+        _build_causes("NotKept", name, needs_human=True),
         f"APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: {name}. {context.not_done_message}.",
         f"Reviewers were told that this deletion can be undone, and that is not true now: {write_error}",
         "Ask the person you work for to run `kubectl countersign doctor`. Retry once the history works again. The history is where Countersign saves objects for undo.",
@@ -281,7 +317,7 @@ def deny_without_copy(context: DenialContext, why: str) -> AdmissionAnswer:
     """An agent may destroy what others created only while `undo` can restore it."""
     return _build_denial(
         Reason.NO_COPY,
-        _build_denial_status_causes("NoCopy", "", needs_human=True),
+        _build_causes("NoCopy", "", needs_human=True),
         f"NO COPY FOR UNDO. {context.not_done_message}.",
         why,
         "Try no workaround. The person you work for can make this change.",
@@ -290,62 +326,56 @@ def deny_without_copy(context: DenialContext, why: str) -> AdmissionAnswer:
 
 def deny_dry_run(
     context: DenialContext,
-    required_approvals: int,
+    required: int,
     request_name: str,
     *,
     can_confirm: bool = False,
 ) -> AdmissionAnswer:
     """`can_confirm` says whether the requester's own confirmation would be enough."""
-    known = (
-        f" The change request {_RESOURCE}/{request_name} is pending: ask a reviewer to decide on it."
-        if request_name
-        else " A dry run creates no change request. To request approval, run the command without --dry-run."
-    )
-    touch = (
-        ", or your own confirmation with a confirming key (your registered security key or passkey)"
-        if can_confirm
-        else ""
-    )
+    if request_name:
+        next_step = f" The change request {_RESOURCE}/{request_name} is pending: ask a reviewer to decide on it."
+    else:
+        next_step = " A dry run creates no change request. To request approval, run the command without --dry-run."
+    touch = ""
+    if can_confirm:
+        touch = ", or your own confirmation with a confirming key (your registered security key or passkey)"
     return _build_denial(
         Reason.DRY_RUN,
-        _build_denial_status_causes("DryRun", request_name, needs_human=True),
-        f"{sentences.DRY_RUN}: this change to {context.target_description} would need {_format_number_of_approvals(required_approvals)}{touch}.{known}",
+        _build_causes("DryRun", request_name, needs_human=True),
+        f"{sentences.DRY_RUN}: this change to {context.target_description} would need {_format_number_of_approvals(required)}{touch}.{next_step}",
     )
 
 
 def deny_too_many_open_change_requests(
-    context: DenialContext, reached_limit: ReachedLimit
+    context: DenialContext, limit: ReachedLimit
 ) -> AdmissionAnswer:
     """Too many change requests are open, so no new one is opened."""
-    waiting = format_truncated_list(
-        [request.meta.name or "one that is being created" for request in reached_limit.waiting],
-        _MAX_NAMES_LISTED,
-    )
-    next_step = f"{f'{_IF_AGENT} ' if isinstance(context.who, Human) else ''}tell the person you work for, and end this task here. "
+    names = [request.meta.name or "one that is being created" for request in limit.waiting]
+    waiting = format_truncated_list(names, _MAX_NAMES_LISTED)
+    next_step = "tell the person you work for, and end this task here. "
+    if isinstance(context.who, Human):
+        next_step = f"{_IF_AGENT} {next_step}"
     return _build_denial(
         Reason.LIMITED,
         (
-            *_build_denial_status_causes("Limited", "", needs_human=True),
-            ("waiting", str(len(reached_limit.waiting))),
-            ("limit", str(reached_limit.max_requests)),
+            *_build_causes("Limited", "", needs_human=True),
+            ("waiting", str(len(limit.waiting))),
+            ("limit", str(limit.max_requests)),
         ),
         f"TOO MANY OPEN CHANGE REQUESTS: {next_step}{context.not_done_message}. No change request was created for it.",
-        f"{len(reached_limit.waiting)} change requests of {reached_limit.scope} are pending, and the limit is {reached_limit.max_requests}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
+        f"{len(limit.waiting)} change requests of {limit.scope} are pending, and the limit is {limit.max_requests}. {_NOT_A_PERMISSION_PROBLEM}, so do not try another identity or a workaround.",
         "Too many change requests are pending. Retry after reviewers have decided on some of them, or after the first has expired "
-        f"({_format_time_to_minute(reached_limit.waiting[0].expires_at)}). Pending: {waiting}",
+        f"({_format_time_to_minute(limit.waiting[0].expires_at)}). Pending: {waiting}",
     )
 
 
 def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> AdmissionAnswer:
     """For agents only: a lockdown does not block people."""
-    incident, since = (
-        (lockdown.incident, _format_time_to_minute(lockdown.since))
-        if lockdown
-        else ("unknown", "now")
-    )
+    incident = lockdown.incident if lockdown else "unknown"
+    since = _format_time_to_minute(lockdown.since) if lockdown else "now"
     return _build_denial(
         Reason.LOCKED,
-        (*_build_denial_status_causes("Locked", "", needs_human=True), ("incident", incident)),
+        (*_build_causes("Locked", "", needs_human=True), ("incident", incident)),
         f"LOCKED DOWN: tell the person you work for that this cluster is locked down (incident {incident}), and end this task here. {context.not_done_message}.",
         f"Somebody tampered with Countersign's admission control ({since}). "
         "Until people end the lockdown, no agent may make a protected change, even an approved one. "
@@ -358,7 +388,7 @@ def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> A
 def deny_forbidden(context: DenialContext, message: str) -> AdmissionAnswer:
     return _build_denial(
         Reason.FORBIDDEN,
-        _build_denial_status_causes("Forbidden", "", needs_human=True),
+        _build_causes("Forbidden", "", needs_human=True),
         f"NOT ALLOWED. {context.not_done_message}. {message}",
     )
 
@@ -366,7 +396,7 @@ def deny_forbidden(context: DenialContext, message: str) -> AdmissionAnswer:
 def deny_stateful_set_pvc_loss(
     context: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
-    """`denial_details` names the object that the agent sent, such as an autoscaler.
+    """`context` names the object that the agent sent, such as an autoscaler.
 
     The agent can avoid the loss itself, so no approval is offered.
     """
@@ -380,7 +410,7 @@ def deny_stateful_set_pvc_loss(
 def deny_missing_target(context: DenialContext) -> AdmissionAnswer:
     return _build_denial(
         Reason.NO_TARGET,
-        _build_denial_status_causes("NoTarget", "", needs_human=False),
+        _build_causes("NoTarget", "", needs_human=False),
         f"NO SUCH OBJECT: {context.target_description} was deleted, or a new object has its name. Read the object again before you retry.",
     )
 
@@ -423,8 +453,8 @@ def _format_kind_and_name(target: Target) -> str:
     return f'{kind} "{name}"'
 
 
-def _format_number_of_approvals(required_approvals: int) -> str:
-    return "1 approval" if required_approvals == 1 else f"{required_approvals} approvals"
+def _format_number_of_approvals(required: int) -> str:
+    return "1 approval" if required == 1 else f"{required} approvals"
 
 
 def _format_wait_instruction(request_name: str) -> str:
@@ -432,23 +462,23 @@ def _format_wait_instruction(request_name: str) -> str:
 
 
 def _build_denial(
-    reason_code: Reason,
-    status_causes: tuple[tuple[str, str], ...],
+    reason: Reason,
+    causes: tuple[tuple[str, str], ...],
     first_line: str,
     *more_lines: str,
     http_status: int = 403,
 ) -> AdmissionAnswer:
     return AdmissionAnswer(
         allowed=False,
-        reason=reason_code,
+        reason=reason,
         code=http_status,
         message="\n".join((first_line, *more_lines)),
-        causes=status_causes,
+        causes=causes,
         warnings=(f"countersign: {first_line}",),
     )
 
 
-def _build_denial_status_causes(
+def _build_causes(
     outcome: str, request_name: str, *, needs_human: bool
 ) -> tuple[tuple[str, str], ...]:
     causes = [("outcome", outcome)]

@@ -1,6 +1,4 @@
-"""Explains in a denial message what happened to earlier approvals of the same change or the same
-target.
-"""
+"""Explains in a denial what happened to earlier approvals of the same change or target."""
 
 from countersign.api.types import ChangeRequest
 from countersign.decision.classify import Deletion
@@ -17,40 +15,29 @@ def explain_how_previous_request_ended(request: ChangeRequest, facts: DecisionFa
     """
     if request.round == 1:
         return _explain_outdated_approval(request, facts)
-    earlier = next(
-        (
-            each
-            for each in facts.snapshot.rounds.get(facts.act.digest, ())
-            if each.round == request.round - 1
-        ),
-        None,
-    )
-    return (
-        evaluate_change_request(earlier, facts.snapshot, facts.now, losses=request.losses).why
-        if earlier
-        else ""
-    )
+    for earlier in facts.snapshot.rounds.get(facts.act.digest, ()):
+        if earlier.round == request.round - 1:
+            state = evaluate_change_request(
+                earlier, facts.snapshot, facts.now, losses=request.losses
+            )
+            return state.why
+    return ""
 
 
 def _explain_outdated_approval(request: ChangeRequest, facts: DecisionFacts) -> str:
-    """Explains that an approval no longer applies because the target changed after its deletion was
-    requested, for example by a new release.
-    """
+    """Names an approval that no longer applies because the target changed, as in a new release."""
     if not isinstance(facts.change, Deletion):
         return ""
-    for each in reversed(
-        facts.snapshot.queues.list_unexpired(build_requester_queue_key(facts.who.key), facts.now)
-    ):
-        same = (
-            each.operation == request.operation
-            and each.target.uid == request.target.uid
-            and each.change.old != request.change.old
+    snapshot = facts.snapshot
+    queue = build_requester_queue_key(facts.who.key)
+    for earlier in reversed(snapshot.queues.list_unexpired(queue, facts.now)):
+        is_outdated = (
+            earlier.operation == request.operation
+            and earlier.target.uid == request.target.uid
+            and earlier.change.old != request.change.old
         )
-        if (
-            same
-            and each.meta.name in facts.snapshot.approvals
-            and evaluate_change_request(each, facts.snapshot, facts.now).phase
-            is RequestPhase.USABLE
-        ):
-            return f"{each.meta.name} was approved, but the object has changed since then"
+        if not is_outdated or earlier.meta.name not in snapshot.approvals:
+            continue
+        if evaluate_change_request(earlier, snapshot, facts.now).phase is RequestPhase.USABLE:
+            return f"{earlier.meta.name} was approved, but the object has changed since then"
     return ""

@@ -25,25 +25,25 @@ _CLOCK_SKEW: Final = timedelta(seconds=30)
 
 def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
     """The active lockdown. Without `default` there is none, since nobody could lift it."""
-    return (
-        get_lockdown_unless_lifted(snapshot.default_environment)
-        if snapshot.default_environment is not None
-        else None
-    )
+    default = snapshot.default_environment
+    if default is None:
+        return None
+    return get_lockdown_unless_lifted(default)
 
 
 def get_lockdown_unless_lifted(environment: ProtectedEnvironment) -> Lockdown | None:
     lockdown = environment.lockdown
-    return (
-        lockdown
-        if lockdown is not None and lockdown.incident != environment.lockdown_lifted
-        else None
-    )
+    if lockdown is None or lockdown.incident == environment.lockdown_lifted:
+        return None
+    return lockdown
 
 
 def is_break_glass_active(snapshot: Snapshot, now: datetime) -> bool:
-    glass = snapshot.default_environment.glass if snapshot.default_environment is not None else None
-    return glass is not None and glass.since <= now < glass.since + BREAK_GLASS_DURATION
+    default = snapshot.default_environment
+    if default is None or default.glass is None:
+        return False
+    glass = default.glass
+    return glass.since <= now < glass.since + BREAK_GLASS_DURATION
 
 
 def validate_break_glass(

@@ -131,8 +131,9 @@ _Entry: TypeAlias = tuple[AgentIdentity, Subject]
 
 
 class ActorDirectory:
-    """An index of AgentIdentities and Reviewers. Exact names, groups and namespaces are found by
-    lookup; only globs are tried one by one.
+    """An index of AgentIdentities and Reviewers.
+
+    Exact names, groups and namespaces are found by lookup; only globs are tried one by one.
     """
 
     __slots__ = (
@@ -167,23 +168,17 @@ class ActorDirectory:
             case SubjectKind.GROUP:
                 self._by_group.setdefault(subject.name, []).append(entry)
             case SubjectKind.USER if is_glob(subject.name):
-                self._globs.append(
-                    (
-                        compile_glob(subject.name),
-                        compile_glob(casefold_username(subject.name)),
-                        entry,
-                    )
-                )
+                exact = compile_glob(subject.name)
+                casefolded = compile_glob(casefold_username(subject.name))
+                self._globs.append((exact, casefolded, entry))
             case SubjectKind.SERVICE_ACCOUNT if subject.name == "*":
                 self._by_namespace.setdefault(subject.namespace, []).append(entry)
             case SubjectKind.USER | SubjectKind.SERVICE_ACCOUNT:
-                self._by_username.setdefault(
-                    casefold_username(get_exact_username(subject)), []
-                ).append(entry)
+                username = casefold_username(get_exact_username(subject))
+                self._by_username.setdefault(username, []).append(entry)
 
     def identify_user(self, user: UserInfo) -> Actor:
-        """An agent if an AgentIdentity matches, a machine if the username is a machine's, otherwise
-        a human.
+        """An agent if an AgentIdentity matches; else a machine or a human, by the username.
 
         The last result is cached, because one decision asks several times about the same user.
         """
@@ -210,11 +205,10 @@ class ActorDirectory:
         for group in user.groups:
             yield from self._by_group.get(group, ())
         if user.username.startswith(SERVICE_ACCOUNT_PREFIX):
-            yield from self._by_namespace.get(
-                user.username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")[0], ()
-            )
-        for exact, pattern, entry in self._globs:
-            if exact.fullmatch(user.username) or pattern.fullmatch(username):
+            namespace, _, _ = user.username.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
+            yield from self._by_namespace.get(namespace, ())
+        for exact, casefolded, entry in self._globs:
+            if exact.fullmatch(user.username) or casefolded.fullmatch(username):
                 yield entry
 
     def identify_username(self, username: str) -> Actor:
@@ -226,14 +220,13 @@ class ActorDirectory:
         if known is None:
             if len(self._named) >= _MAX_CACHED_USERNAMES:
                 self._named.clear()
-            known = self._named[username] = self._identify_uncached(UserInfo(username))
+            known = self._identify_uncached(UserInfo(username))
+            self._named[username] = known
         return known
 
 
 def is_machine_username(username: str) -> bool:
-    """Whether the username is that of a ServiceAccount, a Kubernetes component, or a cloud
-    provider's controller.
-    """
+    """Whether it is a ServiceAccount, a Kubernetes component, or a cloud provider's controller."""
     return re.fullmatch(MACHINE_USERNAME_PATTERN, username) is not None
 
 
@@ -253,11 +246,10 @@ def subject_matches_user(subject: Subject, user: UserInfo) -> bool:
 
     Usernames are compared case-insensitively.
     """
-    is_named = (
-        matches_username_pattern(subject.name, user.username)
-        if subject.kind is SubjectKind.USER
-        else _subject_name_matches(subject, user)
-    )
+    if subject.kind is SubjectKind.USER:
+        is_named = matches_username_pattern(subject.name, user.username)
+    else:
+        is_named = _subject_name_matches(subject, user)
     return is_named and _groups_and_extra_match(subject, user)
 
 
@@ -289,9 +281,9 @@ def is_glob(name: str) -> bool:
 
 @lru_cache(maxsize=4096)
 def compile_glob(pattern: str, *, single_character_regex: str = ".") -> re.Pattern[str]:
-    """An anchored glob: `*` matches any characters, `?` one character (`single_character_regex`, a regex); everything
-    else matches itself.
+    """Compile a glob for `fullmatch`.
 
+    `*` matches any characters, `?` what `single_character_regex` matches, and the rest itself.
     The text between two stars is an atomic group, which is searched only once. So a pattern with
     many stars is not slow.
     """
@@ -311,11 +303,9 @@ def _subject_name_matches(subject: Subject, user: UserInfo) -> bool:
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
             prefix = f"{SERVICE_ACCOUNT_PREFIX}{subject.namespace}:"
-            return (
-                user.username.startswith(prefix)
-                if subject.name == "*"
-                else user.username == prefix + subject.name
-            )
+            if subject.name == "*":
+                return user.username.startswith(prefix)
+            return user.username == prefix + subject.name
         case SubjectKind.USER:
             return bool(compile_glob(subject.name).fullmatch(user.username))
         case SubjectKind.GROUP:
@@ -323,7 +313,9 @@ def _subject_name_matches(subject: Subject, user: UserInfo) -> bool:
 
 
 def _groups_and_extra_match(subject: Subject, user: UserInfo) -> bool:
-    return all(group in user.groups for group in subject.groups) and all(
+    if not all(group in user.groups for group in subject.groups):
+        return False
+    return all(
         _any_glob_matches(globs, user.extra.get(key, ())) for key, globs in subject.extra.items()
     )
 
@@ -333,8 +325,8 @@ def _any_glob_matches(globs: Iterable[str], values: Iterable[str]) -> bool:
     return any(compile_glob(pattern).fullmatch(value) for pattern in globs for value in values)
 
 
-def _build_agent(user: UserInfo, matched_subjects: list[tuple[AgentIdentity, Subject]]) -> Agent:
-    identities = {identity.meta.name: identity for identity, _ in matched_subjects}
+def _build_agent(user: UserInfo, matched: list[_Entry]) -> Agent:
+    identities = {identity.meta.name: identity for identity, _ in matched}
     sponsors = {sponsor for identity in identities.values() for sponsor in identity.sponsors}
     if any(identity.sponsor_from_username for identity in identities.values()):
         sponsors.add(user.username)
@@ -342,33 +334,25 @@ def _build_agent(user: UserInfo, matched_subjects: list[tuple[AgentIdentity, Sub
         username=user.username,
         identities=tuple(sorted(identities)),
         sponsors=tuple(sorted(sponsors)),
-        key=_build_stable_agent_id(user.username, matched_subjects),
+        key=_build_agent_key(user.username, matched),
     )
 
 
-def _build_stable_agent_id(
-    username: str, matched_subjects: list[tuple[AgentIdentity, Subject]]
-) -> str:
-    """Identifies the agent by its username. If that changes with each session, or humans have it
-    too, the matched subjects are used instead.
+def _build_agent_key(username: str, matched: list[_Entry]) -> str:
+    """The agent's name in the act: normally its username.
+
+    If that changes with each session, or humans have it too, the matched subjects are used instead.
     """
-    if any(
-        _is_single_user_subject(subject) and not _has_group_or_extra_condition(subject)
-        for _, subject in matched_subjects
-    ):
-        return _build_username_key(username)
-    return json.dumps(
-        sorted(
-            {
-                _format_matched_subject(username, identity, subject)
-                for identity, subject in matched_subjects
-            }
-        )
-    )
+    for _, subject in matched:
+        if _is_single_user_subject(subject) and not _has_group_or_extra_condition(subject):
+            return _build_username_key(username)
+    subjects = {_format_matched_subject(username, *entry) for entry in matched}
+    return json.dumps(sorted(subjects))
 
 
 def _format_matched_subject(username: str, identity: AgentIdentity, subject: Subject) -> str:
-    return f"{identity.meta.name}/{subject.kind}:{username if _is_single_user_subject(subject) else subject.name}"
+    name = username if _is_single_user_subject(subject) else subject.name
+    return f"{identity.meta.name}/{subject.kind}:{name}"
 
 
 def _is_single_user_subject(subject: Subject) -> bool:
@@ -378,10 +362,10 @@ def _is_single_user_subject(subject: Subject) -> bool:
 
 
 def _has_group_or_extra_condition(subject: Subject) -> bool:
-    """Whether the subject also requires groups or `extra` values, so that other users may have the
-    same username.
+    """Whether the subject also requires groups or `extra` values.
 
-    An approval for this agent must not cover them (invariant 2).
+    Other users may then have the same username, and an approval for this agent must not cover them
+    (invariant 2).
     """
     return bool(subject.groups or subject.extra)
 

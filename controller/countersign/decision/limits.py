@@ -6,7 +6,7 @@ Agents may create ServiceAccounts, so there are three limits: per requester, per
 across all of its usernames, and for the whole cluster.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
@@ -16,6 +16,7 @@ from countersign.api.types import ChangeRequest, Requester
 from countersign.decision.open_requests import explain_why_approval_is_no_longer_needed
 from countersign.decision.queues import (
     CLUSTER_QUEUE_KEY,
+    QueueKey,
     build_identity_queue_key,
     build_requester_queue_key,
     list_queue_keys,
@@ -68,51 +69,44 @@ def find_reached_pending_request_limit(
 ) -> ReachedLimit | None:
     """The first limit that one more request by this requester would exceed.
 
-    `uncached_requests` are open requests that the snapshot does not have yet. `deleted_uids` identify
-    targets that are known to be deleted.
+    `uncached_requests` are open requests that the snapshot does not have yet. `deleted_uids`
+    identify targets that are known to be deleted.
     """
-    more = [
-        (request, list_queue_keys(request.requester))
-        for request in uncached_requests
-        if now < request.expires_at
-    ]
-    groups = (
-        ("this requester", limits.requester, build_requester_queue_key(requester.key)),
-        *(
-            (f"the AgentIdentity {name}", limits.per_identity, build_identity_queue_key(name))
-            for name in requester.agents
-        ),
-        ("all requesters together", limits.per_cluster, CLUSTER_QUEUE_KEY),
-    )
-    for whose, max_requests, queue in groups:
-        opened = snapshot.queues.list_unexpired(queue, now) + [
-            request for request, queues in more if queue in queues
-        ]
+    uncached = [request for request in uncached_requests if now < request.expires_at]
+    for scope, max_requests, queue in _list_limits(requester, limits):
+        unexpired = snapshot.queues.list_unexpired(queue, now)
+        unexpired += [each for each in uncached if queue in list_queue_keys(each.requester)]
         # Counting exactly how many change requests are pending means verifying signatures, which is
         # slow, so do it only when the unexpired requests reach the limit.
-        if len(opened) < max_requests:
+        if len(unexpired) < max_requests:
             continue
-        waiting = sorted(
-            (request for request in opened if _is_pending(request, snapshot, now)),
-            key=lambda request: request.expires_at,
-        )
-        there = [
-            request
-            for request in waiting
-            if not (
-                request.target.uid in deleted_uids
-                or _is_withdrawn_or_outdated(request)
-                or explain_why_approval_is_no_longer_needed(request, snapshot)
-            )
-        ]
-        for bound, counted in ((max_requests, there), (max_requests * _OBSOLETE_FACTOR, waiting)):
-            if len(counted) >= bound:
-                return ReachedLimit(whose, bound, tuple(counted))
+        pending = [each for each in unexpired if _is_pending(each, snapshot, now)]
+        pending.sort(key=lambda each: each.expires_at)
+        needed = [each for each in pending if not _is_obsolete(each, snapshot, deleted_uids)]
+        if len(needed) >= max_requests:
+            return ReachedLimit(scope, max_requests, tuple(needed))
+        max_with_obsolete = max_requests * _OBSOLETE_FACTOR
+        if len(pending) >= max_with_obsolete:
+            return ReachedLimit(scope, max_with_obsolete, tuple(pending))
     return None
 
 
-def _is_withdrawn_or_outdated(request: ChangeRequest) -> bool:
-    return bool(request.withdrawn_by) or request.expiry_reason == REASON_TARGET_CHANGED
+def _list_limits(
+    requester: Requester, limits: PendingRequestLimits
+) -> Iterator[tuple[str, int, QueueKey]]:
+    """Yield the scope, the maximum and the queue of each limit that applies to the requester."""
+    yield "this requester", limits.requester, build_requester_queue_key(requester.key)
+    for name in requester.agents:
+        yield f"the AgentIdentity {name}", limits.per_identity, build_identity_queue_key(name)
+    yield "all requesters together", limits.per_cluster, CLUSTER_QUEUE_KEY
+
+
+def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Collection[str]) -> bool:
+    if request.target.uid in deleted_uids:
+        return True
+    if request.withdrawn_by or request.expiry_reason == REASON_TARGET_CHANGED:
+        return True
+    return bool(explain_why_approval_is_no_longer_needed(request, snapshot))
 
 
 def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:

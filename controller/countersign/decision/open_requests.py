@@ -15,7 +15,7 @@ from countersign.decision.coverage import (
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown
-from countersign.decision.identify import Agent, Human, Machine
+from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 
@@ -48,10 +48,11 @@ def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: S
     return f"no ProtectedEnvironment restricts this change for {who.username} any more"
 
 
-def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Agent | Human | Machine:
-    """Identifies the change request's requester. They count as an agent if the request says so and
-    the AgentIdentity still exists, because it may have matched by a group, which the username does
-    not show.
+def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Actor:
+    """Identifies the change request's requester.
+
+    They count as an agent if the request says so and the AgentIdentity still exists, because it may
+    have matched by a group, which the username does not show.
     """
     requester = request.requester
     if any(name in snapshot.identities for name in requester.agents):
@@ -62,11 +63,10 @@ def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Agent | Hu
 def find_current_environments(
     request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
-    """The environments that would require approval if the change were requested now, besides those
-    that the request names.
+    """The environments that would require approval if the change were requested now.
 
-    For a volume or a changed environment, the request has too little information to find
-    environments that were created later.
+    Callers add those that the request names. For a volume or a changed environment, the request has
+    too little information to find environments that were created later.
     """
     # For a change to a Reviewer, the change request already names the environments of that
     # Reviewer's teams, so look only for environments without teams.
@@ -77,14 +77,13 @@ def find_current_environments(
             if each.mode is Mode.ENFORCE and not each.approvals.teams
         )
     who = identify_requester(request, snapshot)
-    found = select_applicable_environments(
-        _find_affected_environments(request, who, snapshot), who, UserInfo(who.username)
-    ).environments
-    return tuple(each for each in found if each.mode is Mode.ENFORCE)
+    affected = _find_affected_environments(request, who, snapshot)
+    applicable = select_applicable_environments(affected, who, UserInfo(who.username))
+    return tuple(each for each in applicable.environments if each.mode is Mode.ENFORCE)
 
 
 def _find_affected_environments(
-    request: ChangeRequest, who: Agent | Human | Machine, snapshot: Snapshot
+    request: ChangeRequest, who: Actor, snapshot: Snapshot
 ) -> Environments:
     """The environments that the change would affect now.
 
@@ -106,9 +105,9 @@ def _find_affected_environments(
     # environments created later.
     if request.operation == Operation.UPDATE and not request.is_scale_to_zero:
         return tuple(
-            e
-            for e in snapshot.covering.find_for_namespace(target.name, labels)
-            if not e.selector.is_empty and _is_created_after_request(e, request)
+            each
+            for each in snapshot.covering.find_for_namespace(target.name, labels)
+            if not each.selector.is_empty and _is_created_after_request(each, request)
         )
     return find_environments_for_deletion(
         Deletion(target, request.change, labels, {}, target.namespace),
@@ -119,8 +118,9 @@ def _find_affected_environments(
 
 
 def _is_created_after_request(environment: ProtectedEnvironment, request: ChangeRequest) -> bool:
-    created, asked = environment.meta.created, request.meta.created
-    return created is None or asked is None or created >= asked
+    if environment.meta.created is None or request.meta.created is None:
+        return True
+    return environment.meta.created >= request.meta.created
 
 
 def _may_contain_target(

@@ -6,6 +6,7 @@ falsely claim to be the creator.
 """
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
@@ -19,7 +20,7 @@ from countersign.api.names import (
 )
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS
-from countersign.api.types import Losses, Protect, ProtectedEnvironment, Target
+from countersign.api.types import GroupResource, Losses, Protect, ProtectedEnvironment, Target
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Actor, Human
 from countersign.decision.snapshot import Snapshot
@@ -42,6 +43,13 @@ def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[
     return annotations.get(ANNOTATION_CREATED_BY, "")
 
 
+def get_creator_of_target(deletion: Deletion) -> str:
+    """Like `get_creator`. A namespace needs no label, because its annotation is always validated."""
+    if deletion.kind == NAMESPACES:
+        return deletion.annotations.get(ANNOTATION_CREATED_BY, "")
+    return get_creator(deletion.target, deletion.labels, deletion.annotations)
+
+
 def render_created_as(target: Target) -> str:
     """The value of the annotation `created-as`. It lacks a name that is not generated yet."""
     return f"{target.kind}/{target.namespace}/{target.name}".removesuffix("/")
@@ -60,103 +68,99 @@ def list_creator_names(who: Actor, username: str) -> frozenset[str]:
 
     A person and their agent may share a username, but not their own work.
     """
-    names = {username, PERSON_PREFIX + username} if isinstance(who, Human) else {username}
-    return frozenset(names) if username else frozenset()
+    if not username:
+        return frozenset()
+    if isinstance(who, Human):
+        return frozenset({username, PERSON_PREFIX + username})
+    return frozenset({username})
 
 
-def is_own_work(
-    environment: ProtectedEnvironment,
-    deletion: Deletion,
-    created_at: datetime | None,
-    creator_names: frozenset[str],
-    now: datetime,
-    losses: Losses | None,
-    snapshot: Snapshot,
-) -> bool:
-    """Whether the requester recently created the target and everything that is deleted with it.
+@dataclass(frozen=True, slots=True)
+class OwnWorkCheck:
+    """Checks whether a deletion is the requester's own work. Each environment has its own terms."""
 
-    A namespace, or a person's object, that replaces one deleted with approval is not own work.
-    `creator_names` is the result of `list_creator_names`. If `losses` is None, they have not been
-    counted yet: the result is then provisional, and a live read must confirm it.
-    """
-    if losses and losses.workloads and losses.volumes == 0:
-        return _owns_only_recent_own_workloads(environment, deletion, creator_names, now, losses)
-    if (
-        environment.own_work is None
-        or created_at is None
-        or now - created_at > environment.own_work
-        or not creator_names
-    ):
-        return False
-    if deletion.kind != NAMESPACES and not _may_creator_delete_kind_without_approval(
-        environment, deletion
-    ):
-        return False
-    # On namespaces the creator annotation is always validated, so it needs no label.
-    by = (
-        deletion.annotations.get(ANNOTATION_CREATED_BY, "")
-        if deletion.kind == NAMESPACES
-        else get_creator(deletion.target, deletion.labels, deletion.annotations)
-    )
-    # A PVC without a creator may come from a StatefulSet's controller. The live read finds who
-    # created the StatefulSet.
-    is_unclear = deletion.kind == PVCS and not by
-    if by not in creator_names and not is_unclear:
-        return False
-    # `undo` recreates other people's objects under the name of the user who runs it. That user must
-    # not count as their creator, who could delete them without approval.
-    is_person = any(name.startswith(PERSON_PREFIX) for name in creator_names)
-    if (is_person or deletion.kind == NAMESPACES) and _is_recreated_after_approved_deletion(
-        deletion.target, snapshot
-    ):
-        return False
-    if losses is None:
-        return True
-    if environment.protect is Protect.DATA:
-        return (
-            losses.volumes == 0
-            and losses.data_creators is not None
-            and losses.data_creators <= creator_names
+    deletion: Deletion
+    created: datetime | None
+    """The target's creationTimestamp."""
+    creator_names: frozenset[str]
+    """The requester's names, from `list_creator_names`."""
+    now: datetime
+    losses: Losses | None
+    """None if they are not counted yet. The result is then provisional, until a live read."""
+    snapshot: Snapshot
+
+    def passes_in(self, environment: ProtectedEnvironment) -> bool:
+        """Whether the requester recently created the target and all that is deleted with it."""
+        losses = self.losses
+        # An object that is protected only because it owns workloads is judged by those workloads.
+        if losses and losses.workloads and losses.volumes == 0:
+            return self._are_workloads_own(losses, environment)
+        if not self.creator_names or not self._is_recent(self.created, environment):
+            return False
+        if not _can_kind_be_own_work(self.deletion.kind, environment):
+            return False
+        if not self._may_have_created_target():
+            return False
+        if self._replaces_deleted_object():
+            return False
+        return losses is None or self._are_losses_own(losses, environment)
+
+    def _is_recent(self, created: datetime | None, environment: ProtectedEnvironment) -> bool:
+        if created is None or environment.own_work is None:
+            return False
+        return self.now - created <= environment.own_work
+
+    def _may_have_created_target(self) -> bool:
+        creator = get_creator_of_target(self.deletion)
+        # A PVC without a creator may come from a StatefulSet's controller. The live read finds who
+        # created the StatefulSet.
+        if self.deletion.kind == PVCS and not creator:
+            return True
+        return creator in self.creator_names
+
+    def _replaces_deleted_object(self) -> bool:
+        """Whether a namespace, or a person's object, replaces one that was deleted with approval.
+
+        `undo` recreates other people's objects under the name of the user who runs it. That user
+        must not count as their creator, who could delete them without approval.
+        """
+        is_person = any(name.startswith(PERSON_PREFIX) for name in self.creator_names)
+        if not is_person and self.deletion.kind != NAMESPACES:
+            return False
+        return _is_recreated_after_approved_deletion(self.deletion.target, self.snapshot)
+
+    def _are_losses_own(self, losses: Losses, environment: ProtectedEnvironment) -> bool:
+        if environment.protect is Protect.DATA:
+            return losses.volumes == 0 and self._are_all_own(losses.data_creators)
+        return losses.volumes is not None and self._are_all_own(losses.creators)
+
+    def _are_all_own(self, creators: frozenset[str] | None) -> bool:
+        """`creators` is None if the live read did not look for them."""
+        return creators is not None and creators <= self.creator_names
+
+    def _are_workloads_own(self, losses: Losses, environment: ProtectedEnvironment) -> bool:
+        if self.deletion.kind in environment.resources:
+            return False
+        return all(
+            each.creator in self.creator_names
+            and each.kind not in environment.resources
+            and self._is_recent(each.created, environment)
+            for each in losses.workloads
         )
-    return (
-        losses.volumes is not None
-        and losses.creators is not None
-        and losses.creators <= creator_names
-    )
 
 
-def _owns_only_recent_own_workloads(
-    environment: ProtectedEnvironment,
-    deletion: Deletion,
-    creator_names: frozenset[str],
-    now: datetime,
-    losses: Losses,
-) -> bool:
-    """An object that is protected only because it owns workloads is judged by those workloads."""
-    period = environment.own_work
-    if period is None or deletion.kind in environment.resources:
-        return False
-    return all(
-        each.creator in creator_names
-        and each.kind not in environment.resources
-        and each.created is not None
-        and now - each.created <= period
-        for each in losses.workloads
-    )
-
-
-def _may_creator_delete_kind_without_approval(
-    environment: ProtectedEnvironment, deletion: Deletion
-) -> bool:
-    """Whether objects of this kind can be own work.
+def _can_kind_be_own_work(kind: GroupResource, environment: ProtectedEnvironment) -> bool:
+    """Whether objects of this kind can be own work. Namespaces always can.
 
     A kind that the environment lists under `resources` cannot, because its controller may delete
     other people's objects, as Argo CD does for an Application.
     """
+    if kind == NAMESPACES:
+        return True
     return (
         environment.protect is Protect.EVERYTHING
-        and deletion.kind in CREATOR_TRACKED_KINDS - GITOPS_KINDS
-        and deletion.kind not in environment.resources
+        and kind in CREATOR_TRACKED_KINDS - GITOPS_KINDS
+        and kind not in environment.resources
     )
 
 
@@ -174,12 +178,10 @@ def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) ->
     }
     for request in snapshot.requests.values():
         deleted = request.target
-        if (
-            request.operation == "DELETE"
-            and present.get((deleted.resource, deleted.namespace, deleted.name), deleted.uid)
-            != deleted.uid
-        ):
-            approvals = snapshot.approvals.get(request.meta.name, ())
-            if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
-                return True
+        present_uid = present.get((deleted.resource, deleted.namespace, deleted.name))
+        if request.operation != "DELETE" or present_uid in (None, deleted.uid):
+            continue
+        approvals = snapshot.approvals.get(request.meta.name, ())
+        if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
+            return True
     return False

@@ -19,22 +19,23 @@ class WebUiConfig:
     """The longest time for which a passkey can be registered."""
 
 
-def check_passkey_host(key: PublicKey, web_ui_config: WebUiConfig | None) -> str:
+def check_passkey_host(key: PublicKey, web_ui: WebUiConfig | None) -> str:
     """Why this passkey is not valid for this cluster; "" if it is, or if the key is not a passkey."""
-    if not key.site or (web_ui_config is not None and web_ui_config.host == key.site):
+    if not key.site:
         return ""
-    ours = (
-        f"this cluster's web UI is at {web_ui_config.host}. Create a new passkey there"
-        if web_ui_config
-        else "this cluster has no web UI. Use an SSH key"
-    )
+    if web_ui is None:
+        ours = "this cluster has no web UI. Use an SSH key"
+    elif web_ui.host != key.site:
+        ours = f"this cluster's web UI is at {web_ui.host}. Create a new passkey there"
+    else:
+        return ""
     return f"it is a passkey for {key.site}, but {ours}."
 
 
 def validate_new_passkey(
     reviewer_key: ReviewerKey,
     public_key: PublicKey,
-    web_ui_config: WebUiConfig | None,
+    web_ui: WebUiConfig | None,
     now: datetime,
 ) -> Iterator[str]:
     """Yields the errors of a Reviewer's new key, if it is a passkey.
@@ -42,17 +43,17 @@ def validate_new_passkey(
     A reviewer who approves with kubectl loses that ability with their cluster credentials. A
     passkey needs no cluster credentials, so it must expire.
     """
-    if fault := check_passkey_host(public_key, web_ui_config):
+    if fault := check_passkey_host(public_key, web_ui):
         yield f"The key {reviewer_key.name!r} cannot be registered: {fault}"
     elif (
-        web_ui_config is not None
+        web_ui is not None
         and public_key.site
         and (
             reviewer_key.not_after is None
-            or reviewer_key.not_after > now + web_ui_config.max_passkey_lifetime
+            or reviewer_key.not_after > now + web_ui.max_passkey_lifetime
         )
     ):
         yield (
             f"The key {reviewer_key.name!r} is a passkey, which works without cluster credentials, so it must expire. "
-            f"Set notAfter to a time within {render_duration(web_ui_config.max_passkey_lifetime)}, and renew it while this person still works with you."
+            f"Set notAfter to a time within {render_duration(web_ui.max_passkey_lifetime)}, and renew it while this person still works with you."
         )

@@ -17,9 +17,7 @@ class Operation(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UserInfo:
-    """The requester, as authenticated by the API server: the only source of identity (invariant
-    5).
-    """
+    """The requester, as the API server authenticated it. Nothing else counts (invariant 5)."""
 
     username: str
     uid: str = ""

@@ -1,6 +1,4 @@
-"""The response to one admission request: for the API server, the requester, the audit log and the
-decision log.
-"""
+"""The response to one admission request, with what the audit log and the decision log record."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -8,9 +6,7 @@ from enum import StrEnum
 
 
 class Reason(StrEnum):
-    """The machine-readable reason for a decision: a metric label, a cause in the denial, and a
-    field in the log.
-    """
+    """The reason for a decision, as a metric label, an audit annotation and a field in the log."""
 
     NOT_GUARDED = "NotGuarded"  # Allowed: no rule covers this request
     # Allowed: protected, but no environment requires approval from this requester

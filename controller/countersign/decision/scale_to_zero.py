@@ -26,71 +26,65 @@ _ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas
 def match_earlier_workload_deletion_request(
     deletion: Deletion, request: Request, requester_key: str, snapshot: Snapshot, now: datetime
 ) -> Deletion:
-    """The workload's deletion as this requester requested it earlier, regardless of the current
-    replica count. If the request scales to zero, the result includes that change.
+    """The deletion with the digest that this requester requested earlier, if there is one.
+
+    So a changed replica count does not make a new act. If the request scales to zero, the result
+    includes that change.
     """
     live = request.old_object
     if live is None or deletion.kind not in SCALABLE_KINDS or deletion.is_triggered:
         return deletion
-    earlier = (
-        replace(each.change, lines=())
-        for each in reversed(
-            snapshot.queues.list_unexpired(build_requester_queue_key(requester_key), now)
-        )
-        if each.operation == Operation.DELETE
-        and not each.is_triggered_deletion
-        and each.target.uid == deletion.target.uid
-        and matches_live_target(each, live)
-    )
     count = get_replica_count(live)
-    stop = (
-        Change(
-            _compute_deletion_digest_with_replicas(live, 0),
-            _ZERO_REPLICAS_DIGEST,
-            (f"spec.replicas: {count} -> 0",),
+    change = Change(compute_deletion_digest(live), replicas=count)
+    queue = build_requester_queue_key(requester_key)
+    for earlier in reversed(snapshot.queues.list_unexpired(queue, now)):
+        if (
+            earlier.operation == Operation.DELETE
+            and not earlier.is_triggered_deletion
+            and earlier.target.uid == deletion.target.uid
+            and matches_live_target(earlier, live)
+        ):
+            change = replace(earlier.change, lines=())
+            break
+    scale_to_zero = None
+    if is_only_scale_to_zero(request):
+        scale_to_zero = Change(
+            old=_compute_deletion_digest_with_replicas(live, 0),
+            new=_ZERO_REPLICAS_DIGEST,
+            lines=(f"spec.replicas: {count} -> 0",),
         )
-        if is_only_scale_to_zero(request)
-        else None
-    )
-    return replace(
-        deletion,
-        change=next(earlier, Change(compute_deletion_digest(live), replicas=count)),
-        scale_to_zero=stop,
-    )
+    return replace(deletion, change=change, scale_to_zero=scale_to_zero)
 
 
-def matches_live_target(request: ChangeRequest, live_object: JsonObject) -> bool:
+def matches_live_target(request: ChangeRequest, live: JsonObject) -> bool:
     """Whether the live object is still what the change request asked to delete or scale to zero.
 
     A workload that had zero replicas then, and is running now, does not match.
     """
     if request.is_scale_to_zero:
-        return request.change.old == _compute_deletion_digest_with_replicas(live_object, 0)
-    noted = request.change.replicas if request.target.kind in SCALABLE_KINDS else None
-    return request.change.old == compute_deletion_digest(live_object) or (
-        noted is not None
-        and noted > 0
-        and request.change.old == _compute_deletion_digest_with_replicas(live_object, noted)
-    )
+        return request.change.old == _compute_deletion_digest_with_replicas(live, 0)
+    if request.change.old == compute_deletion_digest(live):
+        return True
+    recorded = request.change.replicas
+    if request.target.kind not in SCALABLE_KINDS or recorded is None or recorded <= 0:
+        return False
+    return request.change.old == _compute_deletion_digest_with_replicas(live, recorded)
 
 
-def is_request_outdated(request: ChangeRequest, live_object: JsonObject | None) -> bool:
+def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
     """Whether the target of a deletion or a scale to zero still exists, but has changed."""
-    ends = (
-        request.operation == Operation.DELETE or request.is_scale_to_zero
-    ) and request.target.kind not in CONFIG_KINDS
-    return (
-        ends
-        and get_uid(live_object) == request.target.uid
-        and not matches_live_target(request, live_object or {})
-    )
+    if request.operation != Operation.DELETE and not request.is_scale_to_zero:
+        return False
+    if request.target.kind in CONFIG_KINDS or get_uid(live) != request.target.uid:
+        return False
+    return not matches_live_target(request, live or {})
 
 
-def check_target_unchanged(request: ChangeRequest, live_object: JsonObject | None) -> None:
+def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> None:
     """Raises ApprovalRefused if an approval would be useless, because the live target has changed
     since its deletion was requested.
     """
-    if is_request_outdated(request, live_object):
+    if is_request_outdated(request, live):
         raise ApprovalRefused(
             ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended: "
@@ -99,12 +93,12 @@ def check_target_unchanged(request: ChangeRequest, live_object: JsonObject | Non
         )
 
 
-def get_replica_count(live_object: JsonObject) -> int:
-    count = get_mapping(live_object, "spec").get("replicas")
+def get_replica_count(live: JsonObject) -> int:
+    count = get_mapping(live, "spec").get("replicas")
     return count if isinstance(count, int) else 1
 
 
-def _compute_deletion_digest_with_replicas(live_object: JsonObject, replicas: int) -> str:
+def _compute_deletion_digest_with_replicas(live: JsonObject, replicas: int) -> str:
     return compute_deletion_digest(
-        {**live_object, "spec": {**get_mapping(live_object, "spec"), "replicas": replicas}}
+        {**live, "spec": {**get_mapping(live, "spec"), "replicas": replicas}}
     )

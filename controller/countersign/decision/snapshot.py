@@ -1,10 +1,7 @@
-"""An immutable view of the cluster at one moment: the only input of a decision besides the
-request.
-"""
+"""An immutable view of the cluster at one moment, from which a decision is made."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain
 
 from countersign.api.names import DEFAULT_ENVIRONMENT
 from countersign.api.types import (
@@ -34,26 +31,30 @@ class EnvironmentIndex:
         self._others: list[tuple[int, ProtectedEnvironment]] = []
         for place, environment in enumerate(environments):
             first = next(iter(environment.selector.match_labels.items()), None)
-            found = self._others if first is None else self._by_label.setdefault(first, [])
-            found.append((place, environment))
+            if first is None:
+                self._others.append((place, environment))
+            else:
+                self._by_label.setdefault(first, []).append((place, environment))
 
     def find_for_namespace(
         self, namespace: str, labels: Mapping[str, str]
     ) -> tuple[ProtectedEnvironment, ...]:
         """The environments that cover the namespace, in their original order."""
-        asked = chain(self._others, *(self._by_label.get(label, ()) for label in labels.items()))
+        candidates = list(self._others)
+        for label in labels.items():
+            candidates += self._by_label.get(label, ())
         found = sorted(
-            (place, each) for place, each in asked if each.covers_namespace(namespace, labels)
+            (place, each) for place, each in candidates if each.covers_namespace(namespace, labels)
         )
         return tuple(each for _, each in found)
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The cluster's objects by name. Read a snapshot before the next await, because the cache may
-    change then.
+    """The cluster's objects by name.
 
-    An object that is missing here does not exist: snapshots come only from synced caches.
+    Read a snapshot before the next await, because the cache may change then. An object that is
+    missing here does not exist: snapshots come only from synced caches.
     """
 
     cluster: Cluster
@@ -73,9 +74,8 @@ class Snapshot:
     covering: EnvironmentIndex = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(
-            self, "directory", ActorDirectory(self.identities.values(), self.reviewers.values())
-        )
+        directory = ActorDirectory(self.identities.values(), self.reviewers.values())
+        object.__setattr__(self, "directory", directory)
         object.__setattr__(self, "covering", EnvironmentIndex(self.environments.values()))
 
     @property

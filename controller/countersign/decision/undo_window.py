@@ -41,11 +41,10 @@ Countersign cannot retain this data.
 
 
 def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
-    """The longest `keepDeleted` of the environments that require approval for the change; zero if
-    they retain nothing.
-    """
+    """The longest `keepDeleted` of the environments that require approval for the change."""
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace, who = snapshot.namespaces.get(name), identify_requester(request, snapshot)
+    namespace = snapshot.namespaces.get(name)
+    who = identify_requester(request, snapshot)
 
     def requires_approval(environment: ProtectedEnvironment) -> bool:
         if environment.meta.name in request.environments:
@@ -53,12 +52,12 @@ def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelt
         covers = namespace is not None and environment.covers_namespace(name, namespace.labels)
         return covers and does_actor_need_approval(environment.protect_from, who)
 
-    holding = (
+    enforcing = (
         each
         for each in snapshot.environments.values()
         if each.mode is Mode.ENFORCE and requires_approval(each)
     )
-    return max((each.keep_deleted for each in holding), default=timedelta())
+    return max((each.keep_deleted for each in enforcing), default=timedelta())
 
 
 def get_own_work_period(environments: Iterable[ProtectedEnvironment]) -> timedelta:

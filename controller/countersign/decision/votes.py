@@ -1,8 +1,7 @@
-"""Checks who may approve a change request, and whether a signature is theirs (docs/signed-text.md).
+"""Checks who created an Approval, and whether its signature is its reviewer's.
 
-`quorum.py` counts the valid approvals.
-
-The current keys, reviewers and sponsors apply.
+The keys that are registered now apply (docs/signed-text.md). `approvers.py` checks who may approve,
+and `quorum.py` counts the votes.
 """
 
 from collections.abc import Iterable
@@ -68,8 +67,9 @@ class ApprovalFault(StrEnum):
 
 
 class ApprovalRefused(CountersignError):
-    """An approval is denied or does not count. `signature` is a `SignatureFault` if the signature
-    is the reason, otherwise "".
+    """An approval is denied or does not count.
+
+    `signature` is a `SignatureFault` if the signature is the reason, otherwise "".
     """
 
     def __init__(self, fault: ApprovalFault, sentence: str, *, signature: str = "") -> None:
@@ -93,8 +93,10 @@ class Vote:
 
 
 def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
-    """Rebuilds the statement from the change request's fields, and returns the bytes that
-    signatures are verified against. Raises ApprovalRefused.
+    """The bytes that signatures are verified against, rendered from the change request's fields.
+
+    The stored statement is never trusted. Raises ApprovalRefused if it differs, or if the change
+    request belongs to another cluster.
     """
     if request.cluster.uid != snapshot.cluster.uid:
         raise ApprovalRefused(
@@ -111,8 +113,9 @@ def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
 
 
 def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
-    """An Approval must be created by its reviewer, or by the web UI, which may send only what a
-    passkey has signed (`quorum.validate_new_approval`).
+    """Raises ApprovalRefused unless the creator is the Approval's reviewer, or the web UI.
+
+    The web UI may send only what a passkey has signed, which `new_approval.py` checks.
     """
     match snapshot.directory.identify_user(creator):
         case Agent():
@@ -128,19 +131,9 @@ def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snap
                 f"{creator.username} is not a person. The reviewer has to create the Approval, with their own credentials.",
             )
         case Human(username=username, reviewer=""):
-            known = next(
-                (
-                    name
-                    for name, each in snapshot.reviewers.items()
-                    if casefold_username(username) in each.known_as
-                ),
-                "",
-            )
-            where = (
-                f"in the Reviewer {known}, which has it with other upper and lower case letters"
-                if known
-                else "in a Reviewer"
-            )
+            where = "in a Reviewer"
+            if similar := _find_reviewer_ignoring_case(username, snapshot):
+                where = f"in the Reviewer {similar}, which has it with other upper and lower case letters"
             raise ApprovalRefused(
                 ApprovalFault.STRANGER,
                 f"{username} is not a username of any Reviewer. Ask your platform team to register it {where}.",
@@ -152,6 +145,13 @@ def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snap
             )
         case Human():
             return
+
+
+def _find_reviewer_ignoring_case(username: str, snapshot: Snapshot) -> str:
+    for name, reviewer in snapshot.reviewers.items():
+        if casefold_username(username) in reviewer.known_as:
+            return name
+    return ""
 
 
 def compute_rejection_digest(rejection: Approval) -> str:
@@ -166,47 +166,54 @@ def is_web_ui_account(creator: UserInfo, snapshot: Snapshot) -> bool:
 def verify_approval_signature(
     approval: Approval,
     reviewer: Reviewer,
-    request_text: bytes,
+    statement: bytes,
     now: datetime,
-    web_ui_config: WebUiConfig | None,
+    web_ui: WebUiConfig | None,
 ) -> tuple[ReviewerKey, PublicKey]:
-    """Verifies the signature against the statement from `rebuild_request_text_to_verify`, and returns the
-    registered key that made it.
+    """Verify that the reviewer signed the statement, and return the registered key that they used.
 
-    Raises ApprovalRefused.
+    `statement` must come from `rebuild_statement`. Raises ApprovalRefused.
     """
+    # 1. The signature must be well-formed.
     try:
         signature = parse_signature(approval.signature)
-    except InvalidSshSignatureError as refusal:
+    except InvalidSshSignatureError as error:
         raise ApprovalRefused(
-            ApprovalFault.SIGNATURE, str(refusal), signature=refusal.reason
-        ) from refusal
+            ApprovalFault.SIGNATURE, str(error), signature=error.reason
+        ) from error
+
+    # 2. Its key must be registered for this purpose, unexpired, and valid in this cluster.
     confirms = approval.verdict is ReviewerVerdict.CONFIRM
-    key, public = _find_registered_key(
-        signature.key, reviewer, reviewer.confirming_keys if confirms else reviewer.keys
-    )
+    registered = reviewer.confirming_keys if confirms else reviewer.keys
+    key, public = _find_registered_key(signature.key, reviewer, registered)
     if key.not_after is not None and now >= key.not_after:
         raise ApprovalRefused(
             ApprovalFault.EXPIRED_KEY,
             f"The key {key.name} of {reviewer.meta.name} expired at {format_timestamp(key.not_after)}; register a new one. An administrator adds it with `kubectl countersign add reviewer NAME --keys FILE`.",
         )
-    if fault := check_passkey_host(public, web_ui_config):
+    if fault := check_passkey_host(public, web_ui):
         raise ApprovalRefused(
             ApprovalFault.FOREIGN_PASSKEY,
             f"The key {key.name} of {reviewer.meta.name} does not count: {fault}",
         )
+
+    # 3. It must cover this statement and this verdict.
     if signature.namespace in (APPROVE_LIST, REJECT_LIST, CONFIRM_LIST) and not approval.statements:
         raise ApprovalRefused(
             ApprovalFault.SIGNATURE,
             "The signature covers a list of change requests. Write the lines of that list into spec.statements.",
             signature=SignatureFault.WRONG_NAMESPACE,
         )
+    text = _build_signed_text(approval, statement)
+    namespace = get_ssh_signature_namespace(
+        approval.verdict, covers_several_requests=bool(approval.statements)
+    )
     try:
-        verify_signature(signature, *_build_signed_text(approval, request_text))
-    except InvalidSshSignatureError as refusal:
+        verify_signature(signature, text, namespace)
+    except InvalidSshSignatureError as error:
         raise ApprovalRefused(
-            ApprovalFault.SIGNATURE, str(refusal), signature=refusal.reason
-        ) from refusal
+            ApprovalFault.SIGNATURE, str(error), signature=error.reason
+        ) from error
     return key, public
 
 
@@ -220,23 +227,19 @@ _SIGNATURE_NAMESPACES: Final = {
 
 def get_ssh_signature_namespace(verdict: ReviewerVerdict, *, covers_several_requests: bool) -> str:
     """`covers_several_requests` means that one signature covers a list of change requests."""
-    return _SIGNATURE_NAMESPACES[verdict][covers_several_requests]
+    for_one, for_list = _SIGNATURE_NAMESPACES[verdict]
+    return for_list if covers_several_requests else for_one
 
 
-def _build_signed_text(approval: Approval, request_text: bytes) -> tuple[bytes, str]:
-    """The text that the reviewer had to sign, and the signature namespace.
+def _build_signed_text(approval: Approval, statement: bytes) -> bytes:
+    """The text that the reviewer had to sign: the statement, or a list of statements' checksums.
 
     A list always contains this request's line, even if the Approval leaves it out.
     """
-    namespace = get_ssh_signature_namespace(
-        approval.verdict, covers_several_requests=bool(approval.statements)
-    )
     if not approval.statements:
-        return request_text, namespace
-    together = render_checksum_list_to_sign(
-        [format_checksum_line(approval.change_request, request_text), *approval.statements]
-    )
-    return together.encode("ascii"), namespace
+        return statement
+    own_line = format_checksum_line(approval.change_request, statement)
+    return render_checksum_list_to_sign([own_line, *approval.statements]).encode("ascii")
 
 
 def _find_registered_key(
@@ -254,8 +257,9 @@ def _find_registered_key(
 
 @lru_cache(maxsize=4096)
 def try_parse_public_key(line: str) -> PublicKey | None:
-    """Returns None for an invalid key. Cached, because each signature is checked against every key
-    of its reviewer.
+    """Returns None for an invalid key.
+
+    Cached, because each signature is checked against every key of its reviewer.
     """
     try:
         return parse_public_key(line)
@@ -264,8 +268,7 @@ def try_parse_public_key(line: str) -> PublicKey | None:
 
 
 def uses_unregistered_human_username(requester: Requester, snapshot: Snapshot) -> bool:
-    """Whether an agent makes requests under its sponsor's username, and no Reviewer has that
-    username.
+    """Whether an agent uses its sponsor's username, and no Reviewer has that username.
 
     The account might then belong to an approver, just as if that human had made the request.
     """

@@ -17,15 +17,17 @@ ALGORITHM: Final = "webauthn-sk-ecdsa-sha2-nistp256@openssh.com"
 _AUTHENTICATOR_DATA_LENGTH: Final = 32 + 1 + 4  # relying party ID hash, flags, signature counter
 
 
-def read_client_data(reader: SshWireReader, web_ui_host: str) -> bytes:
+def read_client_data(reader: SshWireReader, host: str) -> bytes:
     """Return the clientDataJSON exactly as the browser wrote it.
 
     Raises WireFault unless it comes from a top-level page of this site.
     """
-    origin, document, extensions = reader.read_name(), reader.read_string(), reader.read_string()
-    if origin != f"https://{web_ui_host}":
+    origin = reader.read_name()
+    document = reader.read_string()
+    extensions = reader.read_string()
+    if origin != f"https://{host}":
         raise WireFault(
-            f"it was made at {origin[:64]!a}, and the passkey belongs to https://{web_ui_host}"
+            f"it was made at {origin[:64]!a}, and the passkey belongs to https://{host}"
         )
     if extensions:
         raise WireFault("the passkey signed WebAuthn extensions, which are not supported")
@@ -42,20 +44,15 @@ def read_client_data(reader: SshWireReader, web_ui_host: str) -> bytes:
     return document
 
 
-def has_matching_challenge(client_data: bytes, web_ui_host: str, signed_data: bytes) -> bool:
-    """Whether the client data's challenge is `build_signed_data`, and its fields are in the order
-    that `ssh-keygen` requires.
+def has_matching_challenge(client_data: bytes, host: str, payload: bytes) -> bool:
+    """Whether the client data has the SSHSIG payload as its challenge, and the host as its origin.
+
+    This compares bytes, because `ssh-keygen` requires these fields first and in this order.
     """
-    challenge = urlsafe_b64encode(signed_data).decode("ascii").rstrip("=")
-    beginning = f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{web_ui_host}"'.encode(
-        "ascii"
-    )
-    return client_data.startswith(beginning) and client_data[
-        len(beginning) : len(beginning) + 1
-    ] in (
-        b",",
-        b"}",
-    )
+    challenge = urlsafe_b64encode(payload).decode("ascii").rstrip("=")
+    fields = f'{{"type":"webauthn.get","challenge":"{challenge}","origin":"https://{host}"'
+    beginning = fields.encode("ascii")
+    return client_data.startswith((beginning + b",", beginning + b"}"))
 
 
 class PasskeyAssertion(NamedTuple):
@@ -68,7 +65,7 @@ class PasskeyAssertion(NamedTuple):
     signature: bytes
 
 
-def encode_passkey_signature(assertion: PasskeyAssertion, web_ui_host: str) -> bytes:
+def encode_passkey_signature(assertion: PasskeyAssertion, host: str) -> bytes:
     """Encode a WebAuthn assertion as the signature field of an SSHSIG. Raises WireFault."""
     data = assertion.authenticator_data
     if len(data) != _AUTHENTICATOR_DATA_LENGTH:
@@ -79,14 +76,10 @@ def encode_passkey_signature(assertion: PasskeyAssertion, web_ui_host: str) -> b
         raise WireFault("the passkey's signature is not in DER") from None
     flags_and_counter = data[32:]
     value = encode_string(encode_mpint(r) + encode_mpint(s))
-    return (
-        encode_string(ALGORITHM.encode("ascii"))
-        + value
-        + flags_and_counter
-        + b"".join(
-            map(encode_string, (f"https://{web_ui_host}".encode(), assertion.client_data, b""))
-        )
-    )
+    origin = f"https://{host}".encode()
+    extensions = b""
+    from_browser = b"".join(map(encode_string, (origin, assertion.client_data, extensions)))
+    return encode_string(ALGORITHM.encode("ascii")) + value + flags_and_counter + from_browser
 
 
 def _reject_duplicate_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

@@ -132,6 +132,7 @@ def parse_public_key(text: str) -> PublicKey:
 
 def load_key(blob: bytes) -> LoadedKey:
     """Validate a key blob in SSH wire format, including its length, and load it for verification.
+
     Raises InvalidKeyError.
     """
     reader = SshWireReader(blob)
@@ -145,16 +146,11 @@ def load_key(blob: bytes) -> LoadedKey:
     except UnsupportedAlgorithm:
         sentence = "Keys of this type cannot be used with this build of OpenSSL: register a key of another type."
         raise InvalidKeyError(KeyFault.UNSUPPORTED, sentence) from None
-    site = (
-        ""
-        if application is None or application.startswith(_SSH_APPLICATION_PREFIX)
-        else application.decode("ascii")
-    )
-    return LoadedKey(
-        PublicKey(kind, blob, hardware=application is not None and not site, site=site),
-        verifier,
-        application,
-    )
+    site = ""
+    if application is not None and not application.startswith(_SSH_APPLICATION_PREFIX):
+        site = application.decode("ascii")
+    key = PublicKey(kind, blob, hardware=application is not None and not site, site=site)
+    return LoadedKey(key, verifier, application)
 
 
 def _raise_unreadable_key(reason: str) -> NoReturn:
@@ -205,7 +201,8 @@ def _read_ed25519(reader: SshWireReader) -> _ParsedKey:
 
 
 def _read_ed25519_security_key(reader: SshWireReader) -> _ParsedKey:
-    point, application = _read_ed25519_point(reader), _read_fido_application(reader)
+    point = _read_ed25519_point(reader)
+    application = _read_fido_application(reader)
     if not application.startswith(_SSH_APPLICATION_PREFIX):
         raise InvalidKeyError(
             KeyFault.UNSUPPORTED,
@@ -219,11 +216,14 @@ def _read_ecdsa(reader: SshWireReader, *, curve: ec.EllipticCurve, name: str) ->
 
 
 def _read_ecdsa_security_key(reader: SshWireReader) -> _ParsedKey:
-    return _read_ecdsa_point(reader, ec.SECP256R1(), "nistp256"), _read_fido_application(reader)
+    point = _read_ecdsa_point(reader, ec.SECP256R1(), "nistp256")
+    application = _read_fido_application(reader)
+    return point, application
 
 
 def _read_rsa(reader: SshWireReader) -> _ParsedKey:
-    exponent, modulus = reader.read_positive_mpint(), reader.read_positive_mpint()
+    exponent = reader.read_positive_mpint()
+    modulus = reader.read_positive_mpint()
     bits = modulus.bit_length()
     if bits < MIN_RSA_BITS:
         raise InvalidKeyError(

@@ -5,16 +5,18 @@ The format is OpenSSH's PROTOCOL.sshsig. The signatures inside follow RFC 8709 (
 everything that this module accepts, once white space around the lines is removed. This module is
 stricter:
 
-- every byte is checked: base64 must be canonical, and there may be no reserved data (which
-`ssh-keygen` ignores) and no trailing data; - an RSA key has at least 3072 bits, and its signature
-is as long as the modulus (RFC 8332 would allow a shorter one); - a FIDO signature needs the
-user-presence flag, which `ssh-keygen` does not require, and may have no other flag except user
-verification; - a passkey signature must come from the passkey's own site (passkey.py), and needs
-user verification. The passkey may be a synced copy on another device.
+- Every byte is checked: base64 must be canonical, and there may be no reserved data (which
+  `ssh-keygen` ignores) and no trailing data.
+- An RSA key has at least 3072 bits, and its signature is as long as the modulus (RFC 8332 would
+  allow a shorter one).
+- A FIDO signature needs the user-presence flag, which `ssh-keygen` does not require, and may have
+  no other flag except user verification.
+- A passkey signature must come from the passkey's own site (passkey.py), and needs user
+  verification. The passkey may be a synced copy on another device.
 
-The bytes of a signature do not identify it. From an ECDSA signature (r, s), anybody can compute (r,
-n - s), which is also valid (`ssh-keygen` creates and accepts both). It proves the same text with
-the same key, so this is harmless as long as no code compares the bytes of signatures.
+The bytes of a signature do not identify it. From an ECDSA signature (r, s), anybody can compute
+(r, n - s), which is also valid (`ssh-keygen` creates and accepts both). It proves the same text
+with the same key, so this is harmless as long as no code compares the bytes of signatures.
 """
 
 import hashlib
@@ -99,8 +101,9 @@ _FAULT_OF_KEY: Final = {
 
 
 class InvalidSshSignatureError(CountersignError):
-    """An SSHSIG is malformed, unsupported or does not verify. `str()` says how to fix it, and
-    `reason` is machine-readable.
+    """An SSHSIG is malformed, unsupported or does not verify.
+
+    `str()` says how to fix it, and `reason` is machine-readable.
     """
 
     def __init__(self, reason: SignatureFault, sentence: str) -> None:
@@ -110,8 +113,9 @@ class InvalidSshSignatureError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A well-formed SSHSIG from `parse_signature`. It must not be trusted until `verify_signature`
-    has succeeded.
+    """A well-formed SSHSIG from `parse_signature`.
+
+    It must not be trusted until `verify_signature` has succeeded.
     """
 
     loaded: LoadedKey
@@ -146,30 +150,34 @@ def parse_signature(armored: str) -> Signature:
         return _parse_sshsig_blob(_decode_armor(armored))
     except WireFault as fault:
         _raise_malformed(str(fault))
-    except InvalidKeyError as refused:
-        sentence = f"The signature was made with a key that is not accepted. {refused}"
-        raise InvalidSshSignatureError(_FAULT_OF_KEY[refused.reason], sentence) from refused
+    except InvalidKeyError as error:
+        sentence = f"The signature was made with a key that is not accepted. {error}"
+        raise InvalidSshSignatureError(_FAULT_OF_KEY[error.reason], sentence) from error
 
 
-def verify_signature(signature: Signature, message: bytes, signature_namespace: str) -> None:
+def verify_signature(signature: Signature, message: bytes, namespace: str) -> None:
     """Verify that `signature.key` signed the message for this signature namespace.
 
-    The caller must check that it is the expected key.
+    The caller must check that it is the expected key. The checks here are:
 
-    The checks are: 1. The signature namespace matches. 2. The signature is valid for the key and
-    the message. 3. A hardware key or passkey reports that it was touched.
+    1. The signature namespace matches.
+    2. The signature is valid for the key and the message.
+    3. A hardware key or passkey reports that it was touched.
 
     Raises InvalidSshSignatureError: WRONG_NAMESPACE, BAD_SIGNATURE, NO_USER_PRESENCE, UNSUPPORTED.
     """
-    if signature.namespace != signature_namespace:  # check 1: the signature namespace
+    # Check 1: the signature namespace
+    if signature.namespace != namespace:
         raise InvalidSshSignatureError(
             SignatureFault.WRONG_NAMESPACE,
-            f"The signature was made for {signature.namespace[:64]!a}, not for {signature_namespace}: "
-            f"delete the .sig file, and sign again with `ssh-keygen -Y sign -n {signature_namespace}`.",
+            f"The signature was made for {signature.namespace[:64]!a}, not for {namespace}: "
+            f"delete the .sig file, and sign again with `ssh-keygen -Y sign -n {namespace}`.",
         )
+
+    # Check 2: the signature value
     try:
-        # check 2: the signature value
-        _verify_signature_value(signature, _reconstruct_signed_bytes(signature, message))
+        signed = _reconstruct_signed_bytes(signature, message)
+        _verify_signature_value(signature, signed)
     except UnsupportedAlgorithm:
         _raise_unsupported(
             f"{signature.algorithm} cannot be verified with this build of OpenSSL: sign with a key of another type."
@@ -179,12 +187,14 @@ def verify_signature(signature: Signature, message: bytes, signature_namespace: 
             SignatureFault.BAD_SIGNATURE,
             "The signature does not match the text. Save the change request's current statement, read it, and sign that file unchanged.",
         ) from None
+
+    # Check 3: user presence
     if signature.loaded.application is not None:
-        _check_user_presence(signature)  # check 3: user presence
+        _check_user_presence(signature)
 
 
 def armor_passkey_signature(
-    key: PublicKey, signature_namespace: str, assertion: passkey.PasskeyAssertion
+    key: PublicKey, namespace: str, assertion: passkey.PasskeyAssertion
 ) -> str:
     """Build an armored SSHSIG from a browser's WebAuthn assertion over the output of
     `build_sshsig_payload`.
@@ -194,7 +204,7 @@ def armor_passkey_signature(
     """
     fields = (
         key.blob,
-        signature_namespace.encode("ascii"),
+        namespace.encode("ascii"),
         b"",
         b"sha512",
         passkey.encode_passkey_signature(assertion, key.site),
@@ -229,13 +239,11 @@ def _parse_sshsig_blob(blob: bytes) -> Signature:
         _raise_unsupported(
             f"SSHSIG version {version} is not accepted, only {_VERSION}: sign with the `ssh-keygen` of OpenSSH."
         )
-    key_blob, namespace, reserved, hash_algorithm, inner = (
-        reader.read_string(),
-        reader.read_name(),
-        reader.read_string(),
-        reader.read_name(),
-        reader.read_string(),
-    )
+    key_blob = reader.read_string()
+    namespace = reader.read_name()
+    reserved = reader.read_string()
+    hash_algorithm = reader.read_name()
+    inner = reader.read_string()
     reader.expect_end()
     if not namespace:
         _raise_malformed("it has no namespace")
@@ -251,31 +259,24 @@ def _parse_sshsig_blob(blob: bytes) -> Signature:
 
 
 def _parse_inner_signature(
-    signature_blob: bytes, loaded_key: LoadedKey, signature_namespace: str, hash_algorithm: str
+    signature_blob: bytes, loaded: LoadedKey, namespace: str, hash_algorithm: str
 ) -> Signature:
-    """Parse the inner signature: its algorithm, its value and, for a FIDO authenticator, the flags
-    and the counter.
-    """
+    """Parse the algorithm and the value, and what a hardware key or a passkey adds to them."""
     reader = SshWireReader(signature_blob)
     algorithm = reader.read_name()
-    _check_algorithm_matches_key(algorithm, loaded_key.key)
-    value = _parse_signature_value(reader.read_string(), loaded_key.verifier)
-    flags, counter = (
-        (0, 0) if loaded_key.application is None else (reader.read_byte(), reader.read_uint32())
-    )
-    client_data = (
-        passkey.read_client_data(reader, loaded_key.key.site) if loaded_key.key.site else b""
-    )
+    _check_algorithm_matches_key(algorithm, loaded.key)
+    value = _parse_signature_value(reader.read_string(), loaded.verifier)
+    flags = 0
+    counter = 0
+    if loaded.application is not None:
+        flags = reader.read_byte()
+        counter = reader.read_uint32()
+    client_data = b""
+    if loaded.key.site:
+        client_data = passkey.read_client_data(reader, loaded.key.site)
     reader.expect_end()
     return Signature(
-        loaded_key,
-        signature_namespace,
-        hash_algorithm,
-        algorithm,
-        value,
-        flags,
-        counter,
-        client_data,
+        loaded, namespace, hash_algorithm, algorithm, value, flags, counter, client_data
     )
 
 
@@ -285,8 +286,10 @@ def _check_algorithm_matches_key(algorithm: str, key: PublicKey) -> None:
             sentence = f"The signature uses SHA-1 (ssh-rsa), which can be forged: {_SIGN_AGAIN} (OpenSSH 8.2 or newer). You can keep the same key."
             raise InvalidSshSignatureError(SignatureFault.WEAK, sentence)
         accepted = tuple(_RSA_HASHES)
+    elif key.site:
+        accepted = (passkey.ALGORITHM,)
     else:
-        accepted = (passkey.ALGORITHM if key.site else key.type,)
+        accepted = (key.type,)
     if algorithm not in accepted:
         known = " or ".join(accepted)
         _raise_unsupported(
@@ -314,7 +317,8 @@ def _parse_signature_value(raw: bytes, verifier: Verifier) -> bytes:
 
 def _parse_ecdsa_signature(raw: bytes, order: int) -> bytes:
     reader = SshWireReader(raw)
-    r, s = reader.read_positive_mpint(), reader.read_positive_mpint()
+    r = reader.read_positive_mpint()
+    s = reader.read_positive_mpint()
     reader.expect_end()
     if r >= order or s >= order:
         _raise_malformed("a number in it is not below the order of the curve")
@@ -335,37 +339,36 @@ def _raise_unsupported(message: str) -> NoReturn:
 # --- Verification
 
 
-def build_sshsig_payload(
-    message: bytes, signature_namespace: str, hash_algorithm: str = "sha512"
-) -> bytes:
-    """Return the bytes that a key signs for a message (PROTOCOL.sshsig, section 3). They are also
-    the challenge for a passkey.
+def build_sshsig_payload(message: bytes, namespace: str, hash_algorithm: str = "sha512") -> bytes:
+    """Return the bytes that a key signs for a message (PROTOCOL.sshsig, section 3).
+
+    They are also the challenge for a passkey.
     """
     digest = hashlib.new(hash_algorithm, message).digest()
-    return _MAGIC + b"".join(
-        map(
-            encode_string,
-            (signature_namespace.encode("ascii"), b"", hash_algorithm.encode("ascii"), digest),
-        )
-    )
+    reserved = b""
+    fields = (namespace.encode("ascii"), reserved, hash_algorithm.encode("ascii"), digest)
+    return _MAGIC + b"".join(map(encode_string, fields))
 
 
 def _reconstruct_signed_bytes(signature: Signature, message: bytes) -> bytes:
-    """Return the exact bytes that the key signed. A hardware key wraps the SSHSIG payload once more
-    (PROTOCOL.u2f).
+    """Return the exact bytes that the key signed.
+
+    A software key signs the SSHSIG payload. A hardware key signs its hash, together with the flags
+    and the counter (PROTOCOL.u2f). For a passkey, the browser's client data takes the payload's
+    place, so this raises InvalidSignature unless the payload is its challenge.
     """
-    wrapped = build_sshsig_payload(message, signature.namespace, signature.hash_algorithm)
+    payload = build_sshsig_payload(message, signature.namespace, signature.hash_algorithm)
     if signature.loaded.application is None:
-        return wrapped
+        return payload
     if signature.key.site:
-        if not passkey.has_matching_challenge(signature.client_data, signature.key.site, wrapped):
+        if not passkey.has_matching_challenge(signature.client_data, signature.key.site, payload):
             raise InvalidSignature
-        wrapped = signature.client_data
-    flags_and_counter = signature.flags.to_bytes(1, "big") + signature.counter.to_bytes(4, "big")
+        payload = signature.client_data
     return (
         hashlib.sha256(signature.loaded.application).digest()
-        + flags_and_counter
-        + hashlib.sha256(wrapped).digest()
+        + signature.flags.to_bytes(1, "big")
+        + signature.counter.to_bytes(4, "big")
+        + hashlib.sha256(payload).digest()
     )
 
 
@@ -383,18 +386,22 @@ def _verify_signature_value(signature: Signature, signed: bytes) -> None:
 
 
 def _check_user_presence(signature: Signature) -> None:
-    flags, site = signature.flags, signature.key.site
+    flags = signature.flags
+    is_passkey = bool(signature.key.site)
     if not flags & _USER_PRESENT:
         raise InvalidSshSignatureError(
             SignatureFault.NO_USER_PRESENCE,
             "The hardware key signed without a touch: create a new key without `-O no-touch-required`, register that and sign again.",
         )
-    if site and not flags & _USER_VERIFIED:
+    if is_passkey and not flags & _USER_VERIFIED:
         raise InvalidSshSignatureError(
             SignatureFault.NO_USER_PRESENCE,
             "The passkey did not verify its user. Set up a PIN, fingerprint or face recognition on its device, and try again.",
         )
-    if flags & ~(_USER_PRESENT | _USER_VERIFIED | (_BACKUP_FLAGS if site else 0)):
+    accepted = _USER_PRESENT | _USER_VERIFIED
+    if is_passkey:
+        accepted |= _BACKUP_FLAGS
+    if flags & ~accepted:
         _raise_unsupported(
             f"The hardware key answered with flags {flags:#04x}, of which only user presence and user verification are accepted "
             "(it may be a passkey that can leave its device): sign with a dedicated FIDO2 security key."

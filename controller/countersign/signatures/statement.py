@@ -1,7 +1,7 @@
-"""Computes the act's digest, the names of its change requests, and the statement that a reviewer
-signs (docs/signed-text.md).
+"""The act's digest, the names of its change requests, and the statement that a reviewer signs.
 
-Existing signatures cannot be migrated, so never change what this module computes for a given input.
+docs/signed-text.md specifies them. Existing signatures cannot be migrated, so never change what
+this module computes for a given input.
 """
 
 import hashlib
@@ -58,37 +58,31 @@ class Act:
     @cached_property
     def digest(self) -> str:
         """The act's SHA-256 as 64 hex digits. Every replica and client computes the same value."""
-        target, change = self.target, self.change
-        bound = (
-            target.group,
-            target.resource,
-            target.namespace,
-            target.name,
-            target.uid,
-            change.old,
-            change.new,
+        return hash_canonical_json(
+            [
+                self.cluster_uid,
+                self.operation,
+                self.target.group,
+                self.target.resource,
+                self.target.namespace,
+                self.target.name,
+                self.target.uid,
+                self.change.old,
+                self.change.new,
+                self.requester_key,
+            ]
         )
-        return hash_canonical_json([self.cluster_uid, self.operation, *bound, self.requester_key])
 
-    def list_request_names(self, attempt_number: int) -> Iterator[str]:
+    def list_request_names(self, round_number: int) -> Iterator[str]:
         """Yield the names that this round's change request may have.
 
         If another act already uses a name, the caller tries the next one.
         """
         target = self.target
-        words = "-".join(
-            filter(
-                None,
-                (
-                    self.operation,
-                    _KIND_NAMES.get(target.resource, target.resource),
-                    target.namespace,
-                    target.name,
-                ),
-            )
-        )
+        kind = _KIND_NAMES.get(target.resource, target.resource)
+        words = "-".join(filter(None, (self.operation, kind, target.namespace, target.name)))
         readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_MAX_NAME_PREFIX_LENGTH].strip("-")
-        digest = hash_canonical_json([self.digest, attempt_number])
+        digest = hash_canonical_json([self.digest, round_number])
         for digits in _NAME_DIGEST_LENGTHS:
             yield f"{readable}-{digest[:digits]}"
 
@@ -104,16 +98,15 @@ def list_request_names(request: ChangeRequest) -> Iterator[str]:
 
 
 def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
-    """Return a human-readable diff with one `path: old -> new` per line. It is limited to 20 lines
-    of 240 characters, plus a count of the omitted lines.
+    """Return a human-readable diff with one `path: old -> new` per line.
+
+    It is limited to 20 lines of 240 characters, plus a count of the omitted lines.
 
     Changes that affect protection come first, so that a long list of labels or names cannot hide a
     new key.
     """
-    before, after = (
-        dict(_iter_leaf_fields(_select_displayed_fields(old))),
-        dict(_iter_leaf_fields(_select_displayed_fields(new))),
-    )
+    before = dict(_iter_leaf_fields(_select_displayed_fields(old)))
+    after = dict(_iter_leaf_fields(_select_displayed_fields(new)))
     lines = {
         path: _format_field_diff(
             ".".join(path), before.get(path, _ABSENT), after.get(path, _ABSENT)
@@ -161,22 +154,23 @@ def _limit_line_count(lines: Sequence[str]) -> tuple[str, ...]:
 
 
 def render_text_to_sign(request: ChangeRequest) -> str:
-    """Render the text that reviewers sign. It has one `path: JSON` line in printable ASCII for each
-    leaf of the spec except `statement`, in schema order, with `null` for absent values.
+    """Render the text that reviewers sign.
 
-    Different specs never give the same text: the paths are fixed, each value is JSON, and each list
+    It has one `path: JSON` line in printable ASCII for each signed field of the spec, in schema
+    order, with `null` for absent values.
+
+    Different values never give the same text: the paths are fixed, each value is JSON, and each list
     item has its own line.
     """
     lines = [SIGNED_API_VERSION]
     for path, value in _iter_fields_to_sign(request):
-        if isinstance(value, tuple):
-            lines.extend(
-                f"{path}[{index}]: {_to_printable_json(item)}" for index, item in enumerate(value)
-            )
-            if not value:
-                lines.append(f"{path}: null")
-        else:
+        if not isinstance(value, tuple):
             lines.append(f"{path}: {_to_printable_json(value)}")
+        elif not value:
+            lines.append(f"{path}: null")
+        else:
+            for index, item in enumerate(value):
+                lines.append(f"{path}[{index}]: {_to_printable_json(item)}")
     return "\n".join(lines) + "\n"
 
 
@@ -186,12 +180,10 @@ def format_timestamp(moment: datetime) -> str:
 
 
 def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]:
-    target, change, losses, requester = (
-        request.target,
-        request.change,
-        request.losses,
-        request.requester,
-    )
+    target = request.target
+    change = request.change
+    losses = request.losses
+    requester = request.requester
     yield "cluster.name", request.cluster.name
     yield "cluster.uid", request.cluster.uid
     yield "operation", request.operation
@@ -322,21 +314,18 @@ def _format_field_diff(path: str, before: Any, after: Any) -> Sequence[str]:
     For a long list, only added and removed items are shown. In the spec, each of them gets its own
     line, so that reviewers can read every exception.
     """
-    old, new = _format_field_value(before), _format_field_value(after)
+    old = _format_field_value(before)
+    new = _format_field_value(after)
     if (
         isinstance(before, list | tuple)
         and isinstance(after, list | tuple)
         and len(path) + len(old) + len(new) > MAX_LINE - 10
     ):
-        added, removed = (
-            [item for item in after if item not in before],
-            [item for item in before if item not in after],
-        )
+        added = [item for item in after if item not in before]
+        removed = [item for item in before if item not in after]
         if added or removed:
-            left, right = (
-                f"{path}: added {render_canonical_json(added)}",
-                f"removed {render_canonical_json(removed)}",
-            )
+            left = f"{path}: added {render_canonical_json(added)}"
+            right = f"removed {render_canonical_json(removed)}"
             if len(left) + len(right) + 2 <= MAX_LINE or not path.startswith("spec."):
                 return [_join_and_truncate(left, ", ", right)]
             each = [("added", item) for item in added] + [("removed", item) for item in removed]
