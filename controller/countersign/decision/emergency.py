@@ -1,5 +1,6 @@
-"""The two emergency states, both stored in the environment `default`: lockdown and break-glass
-(docs/breaking-glass.md).
+"""The two emergency states: lockdown and break-glass (docs/breaking-glass.md).
+
+Both are stored in the environment `default`.
 
 After tampering, a lockdown denies all protected changes by agents, approved or not, until a second
 human lifts it. Break-glass lets humans, never agents or machines, change protected objects without

@@ -1,5 +1,6 @@
-"""Finds open change requests that no longer need approval, because the change is now allowed
-without it, or somebody made it in another way.
+"""Finds open change requests that no longer need approval.
+
+Either the change is now allowed without it, or somebody made it in another way.
 
 The operator shows these requests as expired. That allows nothing: if the webhook denies the same
 change again, the same request becomes pending again.

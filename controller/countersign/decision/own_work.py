@@ -1,5 +1,4 @@
-"""Own work: people and agents may delete objects that they recently created themselves
-(docs/rules.md, Own work).
+"""People and agents may delete what they recently created themselves (docs/rules.md, Own work).
 
 The API server records the creator on each object (policies/metadata.py), so a requester cannot
 falsely claim to be the creator.
@@ -56,8 +55,9 @@ def render_created_as(target: Target) -> str:
 
 
 def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
-    """Whether the creator annotation was written for another object, such as the custom resource
-    from which an operator has copied it. Earlier versions wrote no `created-as`.
+    """Whether the creator annotation was written for another object.
+
+    An operator may copy it from a custom resource. Earlier versions wrote no `created-as`.
     """
     original = annotations.get(ANNOTATION_CREATED_AS, "")
     return bool(original) and not f"{render_created_as(target)}/".startswith(f"{original}/")
@@ -165,8 +165,7 @@ def _can_kind_be_own_work(kind: GroupResource, environment: ProtectedEnvironment
 
 
 def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) -> bool:
-    """Whether the target, or its namespace, has the name of an object whose deletion was approved
-    or confirmed.
+    """Whether the target or its namespace replaces one whose deletion was approved or confirmed.
 
     Without this check, production would be unprotected after an approved "delete and recreate", for
     as long as `ownWork` lasts.

@@ -1,5 +1,6 @@
-"""Scaling to zero is approved as its own act, and a changed replica count does not invalidate an
-approval (docs/rules.md, Stops).
+"""Binds approvals of workloads to everything but their replica count (docs/rules.md, Stops).
+
+Scaling to zero is approved as its own act.
 
 A deletion's digest covers the whole spec, and its format can never change. So the change request
 records the replica count, which is substituted back before digests are compared. The recorded count
@@ -81,9 +82,7 @@ def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool
 
 
 def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if an approval would be useless, because the live target has changed
-    since its deletion was requested.
-    """
+    """Raises ApprovalRefused if the target has changed, so that an approval would be useless."""
     if is_request_outdated(request, live):
         raise ApprovalRefused(
             ApprovalFault.ENDED,

@@ -1,5 +1,7 @@
-"""Handles what a browser signs with a passkey: a small JSON document that wraps the SSHSIG data
-(WebAuthn, section 5.8.1; OpenSSH's PROTOCOL.u2f).
+"""Handles what a browser signs with a passkey.
+
+That is a small JSON document that wraps the SSHSIG data (WebAuthn, section 5.8.1; OpenSSH's
+PROTOCOL.u2f).
 
 `ssh-keygen -Y verify` accepts everything that this module accepts. It also accepts any origin, any
 extension, and requests from a cross-origin frame, which this module rejects.
@@ -56,9 +58,7 @@ def has_matching_challenge(client_data: bytes, host: str, payload: bytes) -> boo
 
 
 class PasskeyAssertion(NamedTuple):
-    """What `navigator.credentials.get` returned: clientDataJSON, authenticatorData and the
-    signature in DER.
-    """
+    """What `navigator.credentials.get` returned. The signature is in DER."""
 
     client_data: bytes
     authenticator_data: bytes

@@ -48,8 +48,9 @@ class KeyFault(StrEnum):
 
 
 class InvalidKeyError(CountersignError):
-    """A public key is unreadable, unsupported or weak. `str()` says what to change, and `reason` is
-    machine-readable.
+    """A public key is unreadable, unsupported or weak.
+
+    `str()` says what to change, and `reason` is machine-readable.
     """
 
     def __init__(self, reason: KeyFault, sentence: str) -> None:
@@ -101,8 +102,7 @@ class LoadedKey:
 
 
 def parse_public_key(text: str) -> PublicKey:
-    """Parse one `TYPE BASE64 [comment]` line, as in a .pub file. Surrounding white space is
-    ignored.
+    """Parse one `TYPE BASE64 [comment]` line, as in a .pub file, ignoring white space around it.
 
     Raises InvalidKeyError for any other text, and for unsupported or weak keys.
     """
@@ -159,9 +159,7 @@ def _raise_unreadable_key(reason: str) -> NoReturn:
 
 
 def _reject_common_paste_mistakes(line: str) -> None:
-    """Raise InvalidKeyError with a specific hint if the line shows a common mistake in copying a
-    key.
-    """
+    """Raise InvalidKeyError with a specific hint if the line shows a common copying mistake."""
     if key := re.search(rf"(?<![\w.@-])({'|'.join(map(re.escape, _READERS))})[ \t]+AAAA", line):
         before = line[: key.start()].strip()
         _raise_unreadable_key(
@@ -341,8 +339,9 @@ def _read_ed25519_point(reader: SshWireReader) -> Ed25519PublicKey:
 # the same few keys are validated in every reconcile and every admission decision
 @lru_cache(maxsize=1024)
 def _is_on_edwards25519(y: int) -> bool:
-    """Whether x² = (y² - 1) / (d·y² + 1) has a root; the quotient is a square exactly if the
-    product is (Euler's criterion).
+    """Whether x² = (y² - 1) / (d·y² + 1) has a root.
+
+    The quotient is a square exactly if the product is (Euler's criterion).
     """
     square = y * y % _P
     product = (square - 1) * (_D * square + 1)

@@ -196,8 +196,7 @@ def verify_signature(signature: Signature, message: bytes, namespace: str) -> No
 def armor_passkey_signature(
     key: PublicKey, namespace: str, assertion: passkey.PasskeyAssertion
 ) -> str:
-    """Build an armored SSHSIG from a browser's WebAuthn assertion over the output of
-    `build_sshsig_payload`.
+    """Build an armored SSHSIG from a browser's WebAuthn assertion over `build_sshsig_payload`.
 
     Raises WireFault if the assertion is malformed. The result must still be checked with
     `verify_signature`.

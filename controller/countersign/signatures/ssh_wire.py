@@ -1,5 +1,4 @@
-"""Reads the SSH wire encoding (RFC 4251, section 5) strictly: each value has exactly one accepted
-encoding.
+"""Reads the SSH wire encoding (RFC 4251, section 5), and accepts one encoding for each value.
 
 OpenSSH accepts more, such as a trailing NUL in a name or non-canonical base64. Countersign would
 treat two encodings of one key as two different keys.

@@ -224,8 +224,9 @@ The digest covers them, but they are too long to show in a diff line.
 
 
 def _select_displayed_fields(obj: JsonObject) -> dict[str, Any]:
-    """Return the parts of an object that the diff shows. Countersign's own labels and annotations
-    are omitted, since the digest does not cover them.
+    """Return the parts of an object that the diff shows.
+
+    Countersign's own labels and annotations are omitted, since the digest does not cover them.
     """
     metadata = {
         key: value
@@ -273,9 +274,7 @@ def _iter_leaf_fields(
 
 
 def _summarize_reviewer_keys(keys: Any) -> Any:
-    """Map a Reviewer's keys from name to fingerprint, so that the approver sees both for each new
-    key.
-    """
+    """Map a Reviewer's keys from name to fingerprint, so that the approver sees both."""
     if not isinstance(keys, list | tuple) or not all(
         get_string(key, "name") and get_string(key, "publicKey") for key in keys
     ):
@@ -337,8 +336,9 @@ def _format_field_diff(path: str, before: Any, after: Any) -> Sequence[str]:
 
 
 def _join_and_truncate(left: str, separator: str, right: str) -> str:
-    """Join both sides into a line. If it is too long, shorten both sides and append a digest of the
-    full line.
+    """Join both sides into a line.
+
+    If it is too long, shorten both sides and append a digest of the full line.
     """
     line = f"{left}{separator}{right}"
     if len(line) <= MAX_LINE:
