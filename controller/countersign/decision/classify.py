@@ -1,6 +1,6 @@
 """Classifies an admission request by the protected change that it makes, if any.
 
-docs/rules.md, What is guarded, lists these changes.
+docs/rules.md, Protected requests, lists these changes.
 """
 
 from collections.abc import Mapping
