@@ -121,6 +121,13 @@ async def test_writer_goes_on_after_a_damaged_segment_and_does_not_hide_it(world
     assert list_faults(world)
 
 
+async def test_segment_is_not_decompressed_beyond_its_limit(world, webhook):
+    rewrite(world, "all-3", lambda text: text + "\n" * 20_000_000, rehash=True)
+    assert list_faults(world) == [
+        "Segment all-3 cannot be read: its data is truncated or too long."
+    ]
+
+
 async def test_witness_contradicts_a_rewritten_record_but_not_a_missing_one(world, webhook):
     chain = "webhook-a/webhook-a-1"
     true = Witness(chain, 5, json.loads(webhook.lines[5])["hash"])

@@ -1,6 +1,4 @@
-"""Explains in a denial message what happened to earlier approvals of the same change or the same
-target.
-"""
+"""Explains in a denial what happened to earlier approvals of the same change or target."""
 
 from countersign.api.types import ChangeRequest
 from countersign.decision.classify import Deletion
@@ -9,56 +7,37 @@ from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.quorum import RequestPhase, evaluate_change_request
 
 
-def explain_how_previous_request_ended(
-    request: ChangeRequest, decision_inputs: DecisionFacts
-) -> str:
+def explain_how_previous_request_ended(request: ChangeRequest, facts: DecisionFacts) -> str:
     """Says how the previous round ended.
 
     Every denial includes this, because the API server may call the webhook twice for one request
     and show only the second response.
     """
     if request.round == 1:
-        return _explain_outdated_approval(request, decision_inputs)
-    earlier = next(
-        (
-            each
-            for each in decision_inputs.snapshot.rounds.get(
-                decision_inputs.change_to_approve.digest, ()
+        return _explain_outdated_approval(request, facts)
+    for earlier in facts.snapshot.rounds.get(facts.act.digest, ()):
+        if earlier.round == request.round - 1:
+            state = evaluate_change_request(
+                earlier, facts.snapshot, facts.now, losses=request.losses
             )
-            if each.round == request.round - 1
-        ),
-        None,
-    )
-    return (
-        evaluate_change_request(
-            earlier, decision_inputs.snapshot, decision_inputs.now, losses=request.losses
-        ).why
-        if earlier
-        else ""
-    )
+            return state.why
+    return ""
 
 
-def _explain_outdated_approval(request: ChangeRequest, decision_inputs: DecisionFacts) -> str:
-    """Explains that an approval no longer applies because the target changed after its deletion was
-    requested, for example by a new release.
-    """
-    if not isinstance(decision_inputs.change, Deletion):
+def _explain_outdated_approval(request: ChangeRequest, facts: DecisionFacts) -> str:
+    """Names an approval that no longer applies because the target changed, as in a new release."""
+    if not isinstance(facts.change, Deletion):
         return ""
-    for each in reversed(
-        decision_inputs.snapshot.queues.list_unexpired(
-            build_requester_queue_key(decision_inputs.who.key), decision_inputs.now
+    snapshot = facts.snapshot
+    queue = build_requester_queue_key(facts.who.key)
+    for earlier in reversed(snapshot.queues.list_unexpired(queue, facts.now)):
+        is_outdated = (
+            earlier.operation == request.operation
+            and earlier.target.uid == request.target.uid
+            and earlier.change.old != request.change.old
         )
-    ):
-        same = (
-            each.operation == request.operation
-            and each.target.uid == request.target.uid
-            and each.change.old != request.change.old
-        )
-        if (
-            same
-            and each.meta.name in decision_inputs.snapshot.approvals
-            and evaluate_change_request(each, decision_inputs.snapshot, decision_inputs.now).phase
-            is RequestPhase.USABLE
-        ):
-            return f"{each.meta.name} was approved, but the object has changed since then"
+        if not is_outdated or earlier.meta.name not in snapshot.approvals:
+            continue
+        if evaluate_change_request(earlier, snapshot, facts.now).phase is RequestPhase.USABLE:
+            return f"{earlier.meta.name} was approved, but the object has changed since then"
     return ""

@@ -1,5 +1,6 @@
-"""The two emergency states, both stored in the environment `default`: lockdown and break-glass
-(docs/breaking-glass.md).
+"""The two emergency states: lockdown and break-glass (docs/breaking-glass.md).
+
+Both are stored in the environment `default`.
 
 After tampering, a lockdown denies all protected changes by agents, approved or not, until a second
 human lifts it. Break-glass lets humans, never agents or machines, change protected objects without
@@ -24,37 +25,33 @@ _LATEST_START: Final = datetime.max.replace(tzinfo=UTC) - BREAK_GLASS_DURATION
 _CLOCK_SKEW: Final = timedelta(seconds=30)
 
 
-def get_active_lockdown(cluster_state: Snapshot) -> Lockdown | None:
-    """The active lockdown. Without `default` there is none, since nobody could lift it."""
-    return (
-        get_lockdown_unless_lifted(cluster_state.default_environment)
-        if cluster_state.default_environment is not None
-        else None
-    )
+def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
+    """The active lockdown. There is none without `default`, since nobody could lift it."""
+    default = snapshot.default_environment
+    if default is None:
+        return None
+    return get_lockdown_unless_lifted(default)
 
 
 def get_lockdown_unless_lifted(environment: ProtectedEnvironment) -> Lockdown | None:
     lockdown = environment.lockdown
-    return (
-        lockdown
-        if lockdown is not None and lockdown.incident != environment.lockdown_lifted
-        else None
-    )
+    if lockdown is None or lockdown.incident == environment.lockdown_lifted:
+        return None
+    return lockdown
 
 
-def is_break_glass_active(cluster_state: Snapshot, now: datetime) -> bool:
-    glass = (
-        cluster_state.default_environment.glass
-        if cluster_state.default_environment is not None
-        else None
-    )
-    return glass is not None and glass.since <= now < glass.since + BREAK_GLASS_DURATION
+def is_break_glass_active(snapshot: Snapshot, now: datetime) -> bool:
+    default = snapshot.default_environment
+    if default is None or default.glass is None:
+        return False
+    glass = default.glass
+    return glass.since <= now < glass.since + BREAK_GLASS_DURATION
 
 
 def validate_break_glass(
     old: ProtectedEnvironment | None,
     new: ProtectedEnvironment,
-    actor: Actor,
+    who: Actor,
     user: UserInfo,
     now: datetime,
     advance_notice: timedelta,
@@ -69,7 +66,7 @@ def validate_break_glass(
             f"Only the ProtectedEnvironment {DEFAULT_ENVIRONMENT!r} may have spec.glass. Remove the field from this one.",
         ),
         (
-            isinstance(actor, Human),
+            isinstance(who, Human),
             "Only a human may use break-glass, so agents and ServiceAccounts may not set spec.glass. Ask a cluster administrator. Break-glass lets people make protected changes without approval in an emergency.",
         ),
         (

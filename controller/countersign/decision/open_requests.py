@@ -1,5 +1,6 @@
-"""Finds open change requests that no longer need approval, because the change is now allowed
-without it, or somebody made it in another way.
+"""Finds open change requests that no longer need approval.
+
+Either the change is now allowed without it, or somebody made it in another way.
 
 The operator shows these requests as expired. That allows nothing: if the webhook denies the same
 change again, the same request becomes pending again.
@@ -15,80 +16,75 @@ from countersign.decision.coverage import (
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown
-from countersign.decision.identify import Agent, Human, Machine
+from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.snapshot import Snapshot
 
 
-def explain_why_approval_is_no_longer_needed(
-    request: ChangeRequest, cluster_state: Snapshot
-) -> str:
+def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
     """Why the change no longer needs approval; "" if it still does, or if that is unclear."""
     target = request.target
     settings = {
-        REVIEWERS: cluster_state.reviewers,
-        IDENTITIES: cluster_state.identities,
-        ENVIRONMENTS: cluster_state.environments,
+        REVIEWERS: snapshot.reviewers,
+        IDENTITIES: snapshot.identities,
+        ENVIRONMENTS: snapshot.environments,
     }
     if request.operation == Operation.CREATE and target.name in settings.get(target.kind, ()):
         return f"{target.name} exists now"
-    if target.namespace and target.namespace not in cluster_state.namespaces:
+    if target.namespace and target.namespace not in snapshot.namespaces:
         return f"the namespace {target.namespace} was deleted"
-    if target.kind == REVIEWERS or (
-        target.kind == ENVIRONMENTS and get_active_lockdown(cluster_state)
-    ):
+    if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
         # Changing a Reviewer, or an environment during a lockdown, needs approval whoever asks
         return ""
-    who = identify_requester(request, cluster_state)
+    who = identify_requester(request, snapshot)
     user = UserInfo(who.username)
     # Stop at the first matching environment, because thousands of requests may be pending.
-    for each in cluster_state.environments.values():
+    for each in snapshot.environments.values():
         if (
             each.mode is Mode.ENFORCE
-            and _may_contain_target(each, request, cluster_state)
+            and _may_contain_target(each, request, snapshot)
             and select_applicable_environments((each,), who, user).environments
         ):
             return ""
     return f"no ProtectedEnvironment restricts this change for {who.username} any more"
 
 
-def identify_requester(request: ChangeRequest, cluster_state: Snapshot) -> Agent | Human | Machine:
-    """Identifies the change request's requester. They count as an agent if the request says so and
-    the AgentIdentity still exists, because it may have matched by a group, which the username does
-    not show.
+def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Actor:
+    """Identifies the change request's requester.
+
+    They count as an agent if the request says so and the AgentIdentity still exists, because it may
+    have matched by a group, which the username does not show.
     """
     requester = request.requester
-    if any(name in cluster_state.identities for name in requester.agents):
+    if any(name in snapshot.identities for name in requester.agents):
         return Agent(requester.username, requester.agents, requester.sponsors, requester.key)
-    return cluster_state.directory.identify_user(UserInfo(requester.username))
+    return snapshot.directory.identify_user(UserInfo(requester.username))
 
 
 def find_current_environments(
-    request: ChangeRequest, cluster_state: Snapshot
+    request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
-    """The environments that would require approval if the change were requested now, besides those
-    that the request names.
+    """The environments that would require approval if the change were requested now.
 
-    For a volume or a changed environment, the request has too little information to find
-    environments that were created later.
+    Callers add those that the request names. For a volume or a changed environment, the request has
+    too little information to find environments that were created later.
     """
     # For a change to a Reviewer, the change request already names the environments of that
     # Reviewer's teams, so look only for environments without teams.
     if request.target.kind == REVIEWERS:
         return tuple(
             each
-            for each in cluster_state.environments.values()
+            for each in snapshot.environments.values()
             if each.mode is Mode.ENFORCE and not each.approvals.teams
         )
-    who = identify_requester(request, cluster_state)
-    found = select_applicable_environments(
-        _find_affected_environments(request, who, cluster_state), who, UserInfo(who.username)
-    ).environments
-    return tuple(each for each in found if each.mode is Mode.ENFORCE)
+    who = identify_requester(request, snapshot)
+    affected = _find_affected_environments(request, who, snapshot)
+    applicable = select_applicable_environments(affected, who, UserInfo(who.username))
+    return tuple(each for each in applicable.environments if each.mode is Mode.ENFORCE)
 
 
 def _find_affected_environments(
-    request: ChangeRequest, actor: Agent | Human | Machine, cluster_state: Snapshot
+    request: ChangeRequest, who: Actor, snapshot: Snapshot
 ) -> Environments:
     """The environments that the change would affect now.
 
@@ -98,44 +94,45 @@ def _find_affected_environments(
     if target.kind == ENVIRONMENTS:
         return ()
     if target.kind == IDENTITIES:
-        return tuple(cluster_state.environments.values())
-    namespace = cluster_state.namespaces.get(target.namespace or target.name)
+        return tuple(snapshot.environments.values())
+    namespace = snapshot.namespaces.get(target.namespace or target.name)
     if namespace is None and (target.namespace or target.kind == NAMESPACES):
         return ()
     if target.is_service_account_access:
-        return find_environments_for_service_account_use(target.namespace, cluster_state)
+        return find_environments_for_service_account_use(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
     # A change request to relabel a namespace does not contain the new labels. It already names the
     # environments that the namespace was leaving when the request was opened, so add only
     # environments created later.
     if request.operation == Operation.UPDATE and not request.is_scale_to_zero:
         return tuple(
-            e
-            for e in cluster_state.covering.find_for_namespace(target.name, labels)
-            if not e.selector.is_empty and _is_created_after_request(e, request)
+            each
+            for each in snapshot.covering.find_for_namespace(target.name, labels)
+            if not each.selector.is_empty and _is_created_after_request(each, request)
         )
     return find_environments_for_deletion(
         Deletion(target, request.change, labels, {}, target.namespace),
-        cluster_state,
-        actor,
+        snapshot,
+        who,
         losses=None if request.is_scale_to_zero else request.losses,
     )
 
 
 def _is_created_after_request(environment: ProtectedEnvironment, request: ChangeRequest) -> bool:
-    created, asked = environment.meta.created, request.meta.created
-    return created is None or asked is None or created >= asked
+    if environment.meta.created is None or request.meta.created is None:
+        return True
+    return environment.meta.created >= request.meta.created
 
 
 def _may_contain_target(
-    environment: ProtectedEnvironment, request: ChangeRequest, cluster_state: Snapshot
+    environment: ProtectedEnvironment, request: ChangeRequest, snapshot: Snapshot
 ) -> bool:
     """Whether the target may be in the environment.
 
     An object without a namespace may be in every environment.
     """
     name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
-    namespace = cluster_state.namespaces.get(name)
+    namespace = snapshot.namespaces.get(name)
     return (
         namespace is None
         or request.target.is_service_account_access

@@ -48,8 +48,9 @@ class KeyFault(StrEnum):
 
 
 class InvalidKeyError(CountersignError):
-    """A public key is unreadable, unsupported or weak. `str()` says what to change, and `reason` is
-    machine-readable.
+    """A public key is unreadable, unsupported or weak.
+
+    `str()` says what to change, and `reason` is machine-readable.
     """
 
     def __init__(self, reason: KeyFault, sentence: str) -> None:
@@ -101,8 +102,7 @@ class LoadedKey:
 
 
 def parse_public_key(text: str) -> PublicKey:
-    """Parse one `TYPE BASE64 [comment]` line, as in a .pub file. Surrounding white space is
-    ignored.
+    """Parse one `TYPE BASE64 [comment]` line, as in a .pub file, ignoring white space around it.
 
     Raises InvalidKeyError for any other text, and for unsupported or weak keys.
     """
@@ -132,6 +132,7 @@ def parse_public_key(text: str) -> PublicKey:
 
 def load_key(blob: bytes) -> LoadedKey:
     """Validate a key blob in SSH wire format, including its length, and load it for verification.
+
     Raises InvalidKeyError.
     """
     reader = SshWireReader(blob)
@@ -145,16 +146,11 @@ def load_key(blob: bytes) -> LoadedKey:
     except UnsupportedAlgorithm:
         sentence = "Keys of this type cannot be used with this build of OpenSSL: register a key of another type."
         raise InvalidKeyError(KeyFault.UNSUPPORTED, sentence) from None
-    site = (
-        ""
-        if application is None or application.startswith(_SSH_APPLICATION_PREFIX)
-        else application.decode("ascii")
-    )
-    return LoadedKey(
-        PublicKey(kind, blob, hardware=application is not None and not site, site=site),
-        verifier,
-        application,
-    )
+    site = ""
+    if application is not None and not application.startswith(_SSH_APPLICATION_PREFIX):
+        site = application.decode("ascii")
+    key = PublicKey(kind, blob, hardware=application is not None and not site, site=site)
+    return LoadedKey(key, verifier, application)
 
 
 def _raise_unreadable_key(reason: str) -> NoReturn:
@@ -163,9 +159,7 @@ def _raise_unreadable_key(reason: str) -> NoReturn:
 
 
 def _reject_common_paste_mistakes(line: str) -> None:
-    """Raise InvalidKeyError with a specific hint if the line shows a common mistake in copying a
-    key.
-    """
+    """Raise InvalidKeyError with a specific hint if the line shows a common copying mistake."""
     if key := re.search(rf"(?<![\w.@-])({'|'.join(map(re.escape, _READERS))})[ \t]+AAAA", line):
         before = line[: key.start()].strip()
         _raise_unreadable_key(
@@ -205,7 +199,8 @@ def _read_ed25519(reader: SshWireReader) -> _ParsedKey:
 
 
 def _read_ed25519_security_key(reader: SshWireReader) -> _ParsedKey:
-    point, application = _read_ed25519_point(reader), _read_fido_application(reader)
+    point = _read_ed25519_point(reader)
+    application = _read_fido_application(reader)
     if not application.startswith(_SSH_APPLICATION_PREFIX):
         raise InvalidKeyError(
             KeyFault.UNSUPPORTED,
@@ -219,11 +214,14 @@ def _read_ecdsa(reader: SshWireReader, *, curve: ec.EllipticCurve, name: str) ->
 
 
 def _read_ecdsa_security_key(reader: SshWireReader) -> _ParsedKey:
-    return _read_ecdsa_point(reader, ec.SECP256R1(), "nistp256"), _read_fido_application(reader)
+    point = _read_ecdsa_point(reader, ec.SECP256R1(), "nistp256")
+    application = _read_fido_application(reader)
+    return point, application
 
 
 def _read_rsa(reader: SshWireReader) -> _ParsedKey:
-    exponent, modulus = reader.read_positive_mpint(), reader.read_positive_mpint()
+    exponent = reader.read_positive_mpint()
+    modulus = reader.read_positive_mpint()
     bits = modulus.bit_length()
     if bits < MIN_RSA_BITS:
         raise InvalidKeyError(
@@ -341,8 +339,9 @@ def _read_ed25519_point(reader: SshWireReader) -> Ed25519PublicKey:
 # the same few keys are validated in every reconcile and every admission decision
 @lru_cache(maxsize=1024)
 def _is_on_edwards25519(y: int) -> bool:
-    """Whether x² = (y² - 1) / (d·y² + 1) has a root; the quotient is a square exactly if the
-    product is (Euler's criterion).
+    """Whether x² = (y² - 1) / (d·y² + 1) has a root.
+
+    The quotient is a square exactly if the product is (Euler's criterion).
     """
     square = y * y % _P
     product = (square - 1) * (_D * square + 1)
