@@ -71,7 +71,7 @@ class Informer:
         """The current watch error of each collection, by API path."""
 
     def add_listener(self, path: str, listener: Listener, *, metadata: bool = False) -> None:
-        """With `metadata_only`, only the objects' metadata is fetched."""
+        """With `metadata`, only the objects' metadata is fetched."""
         self._listeners[path].append(listener)
         if metadata:
             self._metadata_only.add(path)
@@ -84,19 +84,18 @@ class Informer:
         """Passes an event from kopf to the listeners, unless a list has already shown a later
         version.
         """
-        if parse_resource_version(
-            get_string(document, "metadata", "resourceVersion")
-        ) > parse_resource_version(
-            self._object_versions[path].get(get_namespaced_name(document), "")
-        ):
-            self._updated_by_kopf[path].add(get_namespaced_name(document))
+        key = get_namespaced_name(document)
+        version = get_string(document, "metadata", "resourceVersion")
+        known = self._object_versions[path].get(key, "")
+        if parse_resource_version(version) > parse_resource_version(known):
+            self._updated_by_kopf[path].add(key)
             self._notify_listeners(path, event, document)
 
     def resync(self, path: str, *, mark_unsynced: bool = False) -> None:
         """Lists again and resends all objects to the listeners, because one of them now needs other
         fields.
 
-        With `mark_unsynced`, `check_fresh` fails until that is done.
+        With `mark_unsynced`, `check` fails until that is done.
         """
         if mark_unsynced:
             self._last_contact.pop(path, None)
@@ -136,32 +135,32 @@ class Informer:
         }
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises CannotDecideError if one of the collections is not synced yet, or its watch was silent
-        for too long.
-        """
+        """Raises CannotDecideError if a collection is not synced, or its watch was silent too long."""
         for path in paths:
             if path not in self._last_contact:
                 raise CannotDecideError(f"{_plural_from_path(path)} are not synced yet.")
         silent = min(paths, key=lambda path: self._last_contact[path])
-        if (age := self._clock.monotonic() - self._last_contact[silent]) > self._stale_after:
+        age = self._clock.monotonic() - self._last_contact[silent]
+        if age > self._stale_after:
             raise CannotDecideError(
                 f"the watch of {_plural_from_path(silent)} has received nothing for {age:.0f} s."
             )
 
     async def _list_and_watch(self, path: str) -> None:
-        pause, logged_fault = _INITIAL_BACKOFF, ""
+        pause = _INITIAL_BACKOFF
+        logged_fault = ""
         while True:
             try:
                 if path not in self._versions:
                     await self._list_collection(path)
                 await self._watch_collection(path)
                 self.watch_errors_by_path.pop(path, None)
-                pause, logged_fault = _INITIAL_BACKOFF, ""
+                pause = _INITIAL_BACKOFF
+                logged_fault = ""
             except Exception as error:  # noqa: BLE001  # One bad object must not crash the process
                 is_bug = not isinstance(error, ApiError | MalformedObjectError)
                 if is_bug:
-                    # A listener missed an object, so `check_fresh` fails until the collection is
-                    # listed again.
+                    # A listener missed an object, so `check` fails until the next list.
                     self._last_contact.pop(path, None)
                 if is_bug or isinstance(error, GoneError):
                     self._versions.pop(path, None)
@@ -180,12 +179,10 @@ class Informer:
         The list is paginated. The listeners get each page before the next one is requested, so that
         admission requests are served in between.
         """
-        known, found, overtaken, version = (
-            self._object_versions[path],
-            set[str](),
-            self._updated_by_kopf[path],
-            "",
-        )
+        known = self._object_versions[path]
+        found: set[str] = set()
+        version = ""
+        overtaken = self._updated_by_kopf[path]
         overtaken.clear()
         async for part in self._api.list_pages(
             path, accept=self._build_accept_header(path, "List"), timeout=60
@@ -206,10 +203,12 @@ class Informer:
     def _dispatch_changed_objects(self, path: str, objects: Iterable[JsonObject]) -> Iterator[str]:
         """Notifies the listeners of new and changed objects. Yields the key of each object."""
         for document in objects:
-            yield (key := get_namespaced_name(document))
-            if key not in self._updated_by_kopf[path] and self._object_versions[path].get(
-                key
-            ) != get_string(document, "metadata", "resourceVersion"):
+            key = get_namespaced_name(document)
+            yield key
+            if key in self._updated_by_kopf[path]:
+                continue
+            version = get_string(document, "metadata", "resourceVersion")
+            if version != self._object_versions[path].get(key):
                 self._notify_listeners(path, "MODIFIED", document)
 
     async def _watch_collection(self, path: str) -> None:
@@ -228,7 +227,8 @@ class Informer:
         # Close the watch immediately, not when Python's garbage collector runs.
         async with aclosing(watching) as events:
             async for event in events:
-                kind, document = get_string(event, "type"), get_mapping(event, "object")
+                kind = get_string(event, "type")
+                document = get_mapping(event, "object")
                 version = get_string(document, "metadata", "resourceVersion")
                 if kind not in _EVENT_TYPES or not version:
                     raise MalformedObjectError(

@@ -1,19 +1,24 @@
-"""The live read: consistent reads from the API server, started after the admission request arrived
-(docs/rules.md, The live look).
+"""The live read: what a decision depends on, read again from the API server (invariant 6).
 
-It lists only the metadata of Reviewers, AgentIdentities and ProtectedEnvironments, and takes
-objects with unchanged uid and resourceVersion from the cache.
+All reads start after the admission request arrived, and run concurrently. Their results are laid
+over the cache's snapshot:
+
+- Reviewers, AgentIdentities and ProtectedEnvironments are always read. Only their metadata is
+  listed, and an object with an unchanged uid and resourceVersion is taken from the cache.
+- Change requests, their approvals and a namespace are read if the query names them.
+
+If one read fails, the whole live read fails (docs/rules.md, Live reads).
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import API_ROOT
-from countersign.api.types import Approval, ChangeRequest, Namespace, Target
+from countersign.api.types import Approval, ChangeRequest, Meta, Namespace, Target
 from countersign.cache.targets import (
     ApiTargetReader,
     build_namespace_path,
@@ -39,18 +44,29 @@ from countersign.signatures.statement import compute_requested_change_digest
 _MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
 _MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
 
+K = TypeVar("K")
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class _ResourceParser:
+class _ConfigKind:
     plural: str
     parse: Callable[[JsonObject], Any]
 
 
-_IDENTITIES: Final = _ResourceParser("agentidentities", wire.parse_agent_identity)
-_REVIEWERS: Final = _ResourceParser("reviewers", wire.parse_reviewer)
-_ENVIRONMENTS: Final = _ResourceParser("protectedenvironments", wire.parse_environment)
+_IDENTITIES: Final = _ConfigKind("agentidentities", wire.parse_agent_identity)
+_REVIEWERS: Final = _ConfigKind("reviewers", wire.parse_reviewer)
+_ENVIRONMENTS: Final = _ConfigKind("protectedenvironments", wire.parse_environment)
+
+
+@dataclass(frozen=True, slots=True)
+class _RequestIndex:
+    """The fields of a Snapshot that hold change requests and approvals."""
+
+    requests: Mapping[str, ChangeRequest]
+    rounds: Mapping[str, Sequence[ChangeRequest]]
+    approvals: Mapping[str, Sequence[Approval]]
+    queues: RequestQueues
 
 
 class ApiLiveReader(ApiTargetReader):
@@ -59,15 +75,13 @@ class ApiLiveReader(ApiTargetReader):
     def __init__(
         self,
         api: Api,
-        memory: Callable[[], Snapshot],
+        get_cached: Callable[[], Snapshot],
         *,
         clock_ahead: Callable[[], timedelta] = timedelta,
     ) -> None:
-        """`clock_ahead` returns how far our clock is ahead of the API server's (negative if
-        behind), according to its last response.
-        """
+        """`clock_ahead` returns how far our clock was ahead of the API server's last response."""
         super().__init__(api)
-        self._memory = memory
+        self._get_cached = get_cached
         self._clock_ahead = clock_ahead
 
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
@@ -81,90 +95,72 @@ class ApiLiveReader(ApiTargetReader):
                 "the live read of the cluster failed (the API server was too slow)."
             ) from error
         except ExceptionGroup as errors:
-            if errors.split((ApiError, CountersignError, TimeoutError))[1] is not None:
+            _, unexpected = errors.split((ApiError, CountersignError, TimeoutError))
+            if unexpected is not None:
                 raise
             raise CannotDecideError(
                 f"the live read of the cluster failed ({_format_first_error(errors)})."
             ) from errors
 
     async def _read_concurrently(self, query: LiveReadQuery, timeout: float) -> LiveReadResult:
+        # Leaving this block waits for every task that was started in it.
         async with asyncio.timeout(timeout), asyncio.TaskGroup() as tasks:
-            known = self._memory()
-            identities = tasks.create_task(
-                self._list_custom_resources(_IDENTITIES, known.identities, timeout)
-            )
-            reviewers = tasks.create_task(
-                self._list_custom_resources(_REVIEWERS, known.reviewers, timeout)
-            )
-            environments = tasks.create_task(
-                self._list_custom_resources(_ENVIRONMENTS, known.environments, timeout)
-            )
-            names = tuple(dict.fromkeys(query.requests))
-            requests = [
-                tasks.create_task(self._get_change_request(name, timeout)) for name in names
-            ]
-            approvals = [tasks.create_task(self._list_approvals(name, timeout)) for name in names]
-            namespace = tasks.create_task(self._get_namespace(query.namespace, timeout))
-            losses = {
-                target: tasks.create_task(
-                    self._compute_deletion_losses(
-                        target,
-                        timeout,
-                        with_creators=query.with_creators,
-                        extra_protected_kinds=get_extra_protected_kinds(known, target),
+            start = tasks.create_task
+            cached = self._get_cached()
+            identities = start(self._list_config(_IDENTITIES, cached.identities, timeout))
+            reviewers = start(self._list_config(_REVIEWERS, cached.reviewers, timeout))
+            environments = start(self._list_config(_ENVIRONMENTS, cached.environments, timeout))
+            names = dict.fromkeys(query.requests)
+            requests = {name: start(self._get_change_request(name, timeout)) for name in names}
+            approvals = {name: start(self._list_approvals(name, timeout)) for name in names}
+            namespace = start(self._get_namespace(query.namespace, timeout))
+            losses = {}
+            for target in query.losses:
+                extra_kinds = get_extra_protected_kinds(cached, target)
+                losses[target] = start(
+                    self._compute_losses(
+                        target, timeout, with_creators=query.with_creators, extra_kinds=extra_kinds
                     )
                 )
-                for target in query.losses
-            }
-            records = (
-                tasks.create_task(self._list_all_requests_and_approvals(timeout))
-                if query.all_requests
-                else None
-            )
-            disks = (
-                tasks.create_task(self._find_volumes_not_yet_retained(query.disks, timeout))
-                if query.disks
-                else None
-            )
-            replaced = [
-                tasks.create_task(self._list_deletion_requests_for_same_name(target, timeout))
-                for target in query.replaced
+            all_requests = None
+            if query.all_requests:
+                all_requests = start(self._list_all_requests(timeout))
+            unretained = None
+            if query.volumes_of:
+                unretained = start(self._find_unretained_volumes(query.volumes_of, timeout))
+            earlier = [
+                start(self._list_earlier_deletions(each, timeout)) for each in query.recreated
             ]
         self._check_clock_skew()
-        live = namespace.result()
-        asked = {
-            name: (request.result(), signed.result())
-            for name, request, signed in zip(names, requests, approvals, strict=True)
-        }
-        for earlier in replaced:
-            asked |= {request.meta.name: (request, signed) for request, signed in earlier.result()}
+
+        live_requests = _get_results(requests)
+        live_approvals = _get_results(approvals)
+        for task in earlier:
+            for request, its_approvals in task.result():
+                live_requests[request.meta.name] = request
+                live_approvals[request.meta.name] = its_approvals
+        if all_requests:
+            index = all_requests.result()
+        else:
+            index = _merge_requests(cached, live_requests, live_approvals)
         snapshot = replace(
-            known,
+            cached,
             identities=identities.result(),
             reviewers=reviewers.result(),
             environments=environments.result(),
-            **(
-                records.result()
-                if records
-                else _merge_live_requests(
-                    known,
-                    asked,
-                    [request for request, _ in asked.values()],
-                    [signed for _, signed in asked.values()],
-                )
-            ),
-            namespaces=_merge_live_namespace(known.namespaces, query.namespace, live),
+            requests=index.requests,
+            rounds=index.rounds,
+            approvals=index.approvals,
+            queues=index.queues,
+            namespaces=_merge_namespace(cached.namespaces, query.namespace, namespace.result()),
         )
-        return LiveReadResult(
-            snapshot,
-            live,
-            {target: task.result() for target, task in losses.items()},
-            disks.result() if disks else (),
-        )
+        volumes = unretained.result() if unretained else ()
+        return LiveReadResult(snapshot, namespace.result(), _get_results(losses), volumes)
 
     def _check_clock_skew(self) -> None:
-        """Raises CannotDecideError if our clock and the API server's differ too much. Expiry depends on
-        our clock, and the times of approvals on the API server's.
+        """Raises CannotDecideError if our clock and the API server's differ too much.
+
+        Expiry depends on our clock, and the times of approvals on the API server's.
         """
         ahead = self._clock_ahead()
         if abs(ahead) > _MAX_CLOCK_SKEW:
@@ -173,66 +169,48 @@ class ApiLiveReader(ApiTargetReader):
                 f"its node's clock is {abs(ahead).total_seconds():.0f} s {which} the API server's; synchronise the clocks (NTP)."
             )
 
-    async def _list_custom_resources(
-        self, kind: _ResourceParser, cached_objects: Mapping[str, Any], timeout: float
+    async def _list_config(
+        self, kind: _ConfigKind, cached: Mapping[str, Any], timeout: float
     ) -> Mapping[str, Any]:
-        page = await self._api.get(
-            f"{API_ROOT}/{kind.plural}", accept=METADATA_ONLY, timeout=timeout
-        )
+        """All objects of a kind, by name. Only those that differ from the cache are fetched."""
+        path = f"{API_ROOT}/{kind.plural}"
+        page = await self._api.get(path, accept=METADATA_ONLY, timeout=timeout)
         metas = [wire.parse_meta(item) for item in parse_complete_list(page)]
         # Copy the up-to-date cached objects now, because the cache changes while the outdated ones
         # are fetched.
-        unchanged = {
-            meta.name: cached_objects[meta.name]
-            for meta in metas
-            if _is_same_version(cached_objects.get(meta.name), meta.uid, meta.resource_version)
-        }
+        unchanged = {meta.name: cached[meta.name] for meta in metas if _is_cached(meta, cached)}
         changed = [meta.name for meta in metas if meta.name not in unchanged]
         fetched = await asyncio.gather(
-            *(self._get_custom_resource(kind, name, timeout) for name in changed)
+            *(self._get_or_none(f"{path}/{name}", kind.parse, timeout) for name in changed)
         )
-        return unchanged | {
-            name: setting
-            for name, setting in zip(changed, fetched, strict=True)
-            if setting is not None
-        }
-
-    async def _get_custom_resource(self, kind: _ResourceParser, name: str, timeout: float) -> Any:
-        return await self._get_or_none(f"{API_ROOT}/{kind.plural}/{name}", kind.parse, timeout)
+        return unchanged | {name: each for name, each in zip(changed, fetched, strict=True) if each}
 
     async def _get_change_request(self, name: str, timeout: float) -> ChangeRequest | None:
         return await self._get_or_none(
             f"{API_ROOT}/changerequests/{name}", wire.parse_change_request, timeout
         )
 
-    async def _list_deletion_requests_for_same_name(
+    async def _list_earlier_deletions(
         self, target: Target, timeout: float
     ) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
-        """The change requests to delete earlier objects with the target's name, with their
-        approvals.
+        """The change requests to delete earlier objects with the target's name, with approvals.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        found, query = (
-            list[ChangeRequest](),
-            {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"},
-        )
+        requests: list[ChangeRequest] = []
+        query = {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"}
         while True:
-            requests, following = parse_list_page(
-                await self._api.get(f"{API_ROOT}/changerequests", query=query, timeout=timeout)
-            )
-            found += [
-                request
-                for request in map(wire.parse_change_request, requests)
-                if _deletes_earlier_object_of_same_name(request, target)
-            ]
-            if not following:
+            page = await self._api.get(f"{API_ROOT}/changerequests", query=query, timeout=timeout)
+            items, next_page = parse_list_page(page)
+            parsed = map(wire.parse_change_request, items)
+            requests += [each for each in parsed if _deletes_earlier_object(each, target)]
+            if not next_page:
                 break
-            query["continue"] = following
-        signed = await asyncio.gather(
-            *(self._list_approvals(request.meta.name, timeout) for request in found)
+            query["continue"] = next_page
+        approvals = await asyncio.gather(
+            *(self._list_approvals(request.meta.name, timeout) for request in requests)
         )
-        return list(zip(found, signed, strict=True))
+        return list(zip(requests, approvals, strict=True))
 
     async def _list_approvals(self, request_name: str, timeout: float) -> tuple[Approval, ...]:
         """All approvals of a change request, in one page.
@@ -251,14 +229,11 @@ class ApiLiveReader(ApiTargetReader):
         return tuple(wire.parse_approval(item) for item in parse_complete_list(page))
 
     async def _get_namespace(self, name: str, timeout: float) -> Namespace | None:
-        return (
-            await self._get_or_none(build_namespace_path(name), wire.parse_namespace, timeout)
-            if name
-            else None
-        )
+        if not name:
+            return None
+        return await self._get_or_none(build_namespace_path(name), wire.parse_namespace, timeout)
 
-    async def _list_all_requests_and_approvals(self, timeout: float) -> dict[str, Any]:
-        """All change requests and approvals, indexed as the fields of a Snapshot."""
+    async def _list_all_requests(self, timeout: float) -> _RequestIndex:
         requests, approvals = await asyncio.gather(
             self._list_objects(f"{API_ROOT}/changerequests", wire.parse_change_request, timeout),
             self._list_objects(f"{API_ROOT}/approvals", wire.parse_approval, timeout),
@@ -267,15 +242,10 @@ class ApiLiveReader(ApiTargetReader):
         rounds: dict[str, list[ChangeRequest]] = {}
         for request in by_name.values():
             rounds.setdefault(compute_requested_change_digest(request), []).append(request)
-        signed: dict[str, list[Approval]] = {}
+        by_request: dict[str, list[Approval]] = {}
         for approval in approvals:
-            signed.setdefault(approval.change_request, []).append(approval)
-        return {
-            "requests": by_name,
-            "rounds": rounds,
-            "approvals": signed,
-            "queues": RequestQueues(requests),
-        }
+            by_request.setdefault(approval.change_request, []).append(approval)
+        return _RequestIndex(by_name, rounds, by_request, RequestQueues(requests))
 
     async def _get_or_none(
         self, path: str, parse: Callable[[JsonObject], T], timeout: float
@@ -286,69 +256,61 @@ class ApiLiveReader(ApiTargetReader):
             return None
 
 
-def _deletes_earlier_object_of_same_name(request: ChangeRequest, target: Target) -> bool:
-    """Whether the request is for deleting an object with the target's kind and name, but another
-    UID.
-    """
+def _get_results(tasks: Mapping[K, asyncio.Task[T]]) -> dict[K, T]:
+    return {key: task.result() for key, task in tasks.items()}
+
+
+def _deletes_earlier_object(request: ChangeRequest, target: Target) -> bool:
+    """Whether the request deletes an object with the target's kind and name, but another UID."""
     other = request.target
-    is_in_place = (other.kind, other.namespace, other.name) == (
-        target.kind,
-        target.namespace,
-        target.name,
-    )
-    return is_in_place and other.uid != target.uid and request.operation == "DELETE"
-
-
-def _is_same_version(cached_object: Any, uid: str, resource_version: str) -> bool:
     return (
-        cached_object is not None
-        and cached_object.meta.uid == uid
-        and cached_object.meta.resource_version == resource_version
+        request.operation == "DELETE"
+        and other.kind == target.kind
+        and other.namespace == target.namespace
+        and other.name == target.name
+        and other.uid != target.uid
     )
 
 
-def _merge_live_namespace(
-    cached_namespaces: Mapping[str, Namespace], name: str, live_namespace: Namespace | None
+def _is_cached(meta: Meta, cached: Mapping[str, Any]) -> bool:
+    """Whether the cache has this very version of the object."""
+    resource = cached.get(meta.name)
+    return (
+        resource is not None
+        and resource.meta.uid == meta.uid
+        and resource.meta.resource_version == meta.resource_version
+    )
+
+
+def _merge_namespace(
+    cached: Mapping[str, Namespace], name: str, live: Namespace | None
 ) -> Mapping[str, Namespace]:
-    namespaces = dict(cached_namespaces)
+    namespaces = dict(cached)
     namespaces.pop(name, None)
-    if live_namespace is not None:
-        namespaces[name] = live_namespace
+    if live is not None:
+        namespaces[name] = live
     return namespaces
 
 
-def _merge_live_requests(
-    cached_state: Snapshot,
-    names: Iterable[str],
-    requests: Iterable[ChangeRequest | None],
-    approvals: Iterable[tuple[Approval, ...]],
-) -> dict[str, Any]:
-    """The cached change requests, with the named ones replaced by their live versions."""
-    asked = tuple(names)
-    merged = {name: request for name, request in cached_state.requests.items() if name not in asked}
-    merged.update({request.meta.name: request for request in requests if request is not None})
-    touched = {
-        compute_requested_change_digest(cached_state.requests[name])
-        for name in asked
-        if name in cached_state.requests
-    }
-    touched |= {compute_requested_change_digest(merged[name]) for name in asked if name in merged}
-    rounds = dict(cached_state.rounds)
-    for digest in touched:
-        rounds[digest] = tuple(
-            request
-            for request in cached_state.rounds.get(digest, ())
-            if request.meta.name not in asked
-        ) + tuple(
-            merged[name]
-            for name in asked
-            if name in merged and compute_requested_change_digest(merged[name]) == digest
-        )
-    return {
-        "requests": merged,
-        "rounds": rounds,
-        "approvals": {**cached_state.approvals, **dict(zip(asked, approvals, strict=True))},
-    }
+def _merge_requests(
+    cached: Snapshot,
+    live: Mapping[str, ChangeRequest | None],
+    approvals: Mapping[str, Sequence[Approval]],
+) -> _RequestIndex:
+    """The cached change requests, with those that were read replaced by their live versions.
+
+    In `live`, None stands for a change request that does not exist.
+    """
+    requests = {name: request for name, request in cached.requests.items() if name not in live}
+    requests.update({request.meta.name: request for request in live.values() if request})
+    outdated = [cached.requests[name] for name in live if name in cached.requests]
+    current = [requests[name] for name in live if name in requests]
+    rounds = dict(cached.rounds)
+    for digest in {compute_requested_change_digest(each) for each in (*outdated, *current)}:
+        unread = [each for each in cached.rounds.get(digest, ()) if each.meta.name not in live]
+        read = [each for each in current if compute_requested_change_digest(each) == digest]
+        rounds[digest] = (*unread, *read)
+    return _RequestIndex(requests, rounds, {**cached.approvals, **approvals}, cached.queues)
 
 
 def _format_first_error(errors: BaseException) -> str:

@@ -1,6 +1,9 @@
 """The in-memory cache of the cluster's state, filled by watches.
 
-Objects are parsed once, and indexed for admission decisions.
+Objects are parsed once, and indexed for admission decisions. A Snapshot refers to the cache's own
+dictionaries instead of copying them, so it shows new change requests, approvals and namespaces at
+once. It is rebuilt only when something changes from which it derives an index or the cluster's
+identity.
 """
 
 import logging
@@ -75,23 +78,24 @@ class ClusterCache:
         return tuple(_PARSERS)
 
     def apply_watch_event(self, plural: str, event: str, document: JsonObject) -> bool:
-        """Applies one event: ADDED, MODIFIED or DELETED. Returns True if an environment now selects
-        by a label that was not cached so far.
+        """Applies one event: ADDED, MODIFIED or DELETED.
+
+        Returns True if an environment now selects by a label that was not cached so far.
         """
-        known = len(self._cached_label_keys)
+        keys_before = len(self._cached_label_keys)
         name = get_name(document)
         self._remove_object(plural, name)
         if event != "DELETED":
             self._add_object(plural, name, document)
         if plural in _CRITICAL_RESOURCES or (plural == "namespaces" and name == _CLUSTER_NAMESPACE):
             self._snapshot = None
-        return len(self._cached_label_keys) > known
+        return len(self._cached_label_keys) > keys_before
 
     def snapshot(self) -> Snapshot:
-        """The current view of the cache. Read it before the next await, because the cache may
-        change then.
+        """The current view of the cache.
 
-        Raises CannotDecideError if it cannot be trusted.
+        Read it before the next await, because the cache may change then. Raises CannotDecideError
+        if it cannot be trusted.
         """
         for plural in _CRITICAL_RESOURCES:
             if self._unreadable[plural]:
@@ -99,15 +103,8 @@ class ClusterCache:
                     f"an administrator must correct or delete the {plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}."
                 )
         if self._snapshot is None:
-            cluster = self._objects["namespaces"].get(_CLUSTER_NAMESPACE)
-            if cluster is None:
-                raise CannotDecideError(
-                    "the cluster's identity (the UID of kube-system) is not known yet."
-                )
             self._snapshot = Snapshot(
-                cluster=Cluster(
-                    self._cluster_name or derive_cluster_name(cluster.meta.uid), cluster.meta.uid
-                ),
+                cluster=self._identify_cluster(),
                 identities=self._objects["agentidentities"],
                 reviewers=self._objects["reviewers"],
                 environments=self._objects["protectedenvironments"],
@@ -119,6 +116,15 @@ class ClusterCache:
                 page=self._page,
             )
         return self._snapshot
+
+    def _identify_cluster(self) -> Cluster:
+        namespace = self._objects["namespaces"].get(_CLUSTER_NAMESPACE)
+        if namespace is None:
+            raise CannotDecideError(
+                "the cluster's identity (the UID of kube-system) is not known yet."
+            )
+        uid = namespace.meta.uid
+        return Cluster(self._cluster_name or derive_cluster_name(uid), uid)
 
     def _add_object(self, plural: str, name: str, document: JsonObject) -> None:
         try:
@@ -136,15 +142,11 @@ class ClusterCache:
                     *(each.key for each in selector.match_expressions),
                 }
             case ChangeRequest():
-                parsed = _reduce_change_request_memory(parsed)
-                digest = compute_requested_change_digest(parsed)
-                self._rounds[digest] = (*self._rounds.get(digest, ()), parsed)
+                parsed = _compact_change_request(parsed)
+                _add_to_index(self._rounds, compute_requested_change_digest(parsed), parsed)
                 self._queues.add(parsed)
             case Approval():
-                self._approvals[parsed.change_request] = (
-                    *self._approvals.get(parsed.change_request, ()),
-                    parsed,
-                )
+                _add_to_index(self._approvals, parsed.change_request, parsed)
             case _:
                 pass
         self._objects[plural][name] = parsed
@@ -153,12 +155,12 @@ class ClusterCache:
         labels = {
             key: namespace.labels[key] for key in self._cached_label_keys if key in namespace.labels
         }
-        notes = {
+        annotations = {
             key: namespace.annotations[key][:_MAX_ANNOTATION_LENGTH]
             for key in _CACHED_ANNOTATIONS
             if key in namespace.annotations
         }
-        return replace(namespace, labels=labels, annotations=notes)
+        return replace(namespace, labels=labels, annotations=annotations)
 
     def _remove_object(self, plural: str, name: str) -> None:
         self._unreadable[plural].discard(name)
@@ -172,25 +174,28 @@ class ClusterCache:
                 pass
 
 
-def _reduce_change_request_memory(request: ChangeRequest) -> ChangeRequest:
-    """The request in a form that needs less memory, because there may be tens of thousands. Equal
-    values are shared, and a statement that can be derived from the other fields is omitted.
+def _compact_change_request(request: ChangeRequest) -> ChangeRequest:
+    """The request in a form that needs less memory, because there may be tens of thousands.
+
+    Equal values are shared, and a statement that can be derived from the other fields is omitted.
     """
-    target = request.target
-    group, version, resource, namespace = map(
-        _intern_value, (target.group, target.version, target.resource, target.namespace)
+    target = replace(
+        request.target,
+        group=_intern_value(request.target.group),
+        version=_intern_value(request.target.version),
+        resource=_intern_value(request.target.resource),
+        namespace=_intern_value(request.target.namespace),
     )
+    is_derivable = request.statement == render_text_to_sign(request)
     return replace(
         request,
         cluster=_intern_value(request.cluster),
         operation=_intern_value(request.operation),
-        target=replace(
-            target, group=group, version=version, resource=resource, namespace=namespace
-        ),
+        target=target,
         losses=_intern_value(request.losses),
         requester=_intern_value(request.requester),
         environments=_intern_value(request.environments),
-        statement=None if request.statement == render_text_to_sign(request) else request.statement,
+        statement=None if is_derivable else request.statement,
     )
 
 
@@ -198,6 +203,10 @@ def _reduce_change_request_memory(request: ChangeRequest) -> ChangeRequest:
 def _intern_value(value: T) -> T:
     """Returns the first instance seen of an equal value, so that equal values share memory."""
     return value
+
+
+def _add_to_index(index: dict[str, tuple[T, ...]], key: str, entry: T) -> None:
+    index[key] = (*index.get(key, ()), entry)
 
 
 def _remove_from_index(index: dict[str, Any], key: str, name: str) -> None:

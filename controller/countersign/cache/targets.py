@@ -1,4 +1,11 @@
-"""Reads the target of a change from the API server, and what its deletion would destroy."""
+"""Reads the target of a change from the API server, and what its deletion would destroy.
+
+A deletion's losses are found in up to three steps:
+
+1. Count the PVCs and load balancers: those in a namespace, or those that the target owns.
+2. For a kind that is not protected by itself, list the workloads that the target owns.
+3. If the deletion may be own work, find out who created what would be lost.
+"""
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -57,13 +64,15 @@ _APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
 _MAX_LABEL_LENGTH: Final = 63
 _FORBIDDEN: Final = 403
 _TOO_MANY_REQUESTS: Final = 429
+_UNKNOWN_CREATOR: Final = frozenset({""})
 
 T = TypeVar("T")
 
 
 class _UnlistableKindError(ApiError):
-    """A third-party kind cannot be listed: its aggregated API server or its conversion webhook may
-    be down for days.
+    """A third-party kind cannot be listed.
+
+    Its aggregated API server or its conversion webhook may be down for days.
     """
 
 
@@ -75,9 +84,7 @@ def _raise_for_third_party_kind(error: ApiError) -> NoReturn:
 
 
 class ApiTargetReader:
-    """The part of the live read that needs no cache: it reads targets, and what their deletion
-    would destroy.
-    """
+    """The part of the live read that needs no cache."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -87,10 +94,9 @@ class ApiTargetReader:
 
         If Countersign has no permission to read the kind, the error names the missing role.
         """
-        if target.is_service_account_access or not (
-            _is_valid_path_segment(target.name)
-            and _is_valid_path_segment(target.namespace or "any")
-        ):
+        if target.is_service_account_access:
+            return None
+        if not (_is_valid_path_segment(target.name) and _is_valid_path_segment(target.namespace)):
             return None
         try:
             return await self._api.get(build_target_path(target), timeout=timeout)
@@ -106,7 +112,7 @@ class ApiTargetReader:
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         """Raises CannotDecideError."""
-        return await self._compute_deletion_losses(target, timeout, allow_cached_reads=True)
+        return await self._compute_losses(target, timeout, allow_stale=True)
 
     async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
         """Raises CannotDecideError.
@@ -141,7 +147,7 @@ class ApiTargetReader:
             )
         except (ApiError, MalformedObjectError) as error:
             raise CannotDecideError(f"the PVCs could not be read ({error}).") from error
-        return tuple(get_name(claim) for claim in found)
+        return tuple(get_name(pvc) for pvc in found)
 
     async def list_flux_consumers(
         self, source: FluxSourceConsumer, *, timeout: float
@@ -163,102 +169,88 @@ class ApiTargetReader:
             source, [each for of_kind in found for each in of_kind]
         )
 
-    async def _compute_deletion_losses(
+    async def _compute_losses(
         self,
         target: Target,
         timeout: float,
         *,
         with_creators: bool = False,
-        allow_cached_reads: bool = False,
-        extra_protected_kinds: Collection[GroupResource] = (),
+        allow_stale: bool = False,
+        extra_kinds: Collection[GroupResource] = (),
     ) -> Losses:
-        """`extra_protected_kinds` is the result of `get_extra_protected_kinds`. Raises CannotDecideError."""
-        fixed = get_losses_known_without_counting(target)
-        if fixed is not None and not with_creators:
-            return fixed
+        """Raises CannotDecideError.
+
+        With `allow_stale`, the API server may count from its own cache. `extra_kinds` is the result
+        of `get_extra_protected_kinds`.
+        """
+        known = get_losses_known_without_counting(target)
+        if known is not None and not with_creators:
+            return known
         try:
             async with asyncio.timeout(timeout):
-                lost = fixed or await (
-                    self._count_namespace_deletion_losses(
-                        target.name, timeout, allow_cached_reads=allow_cached_reads
-                    )
-                    if target.kind == NAMESPACES
-                    else self._count_owned_pvcs_and_load_balancers(
-                        target, timeout, allow_cached_reads=allow_cached_reads
-                    )
-                )
+                if known is not None:
+                    losses = known
+                elif target.kind == NAMESPACES:
+                    losses = await self._count_in_namespace(target.name, timeout, allow_stale)
+                else:
+                    losses = await self._count_owned(target, timeout, allow_stale)
                 if target.kind not in KINDS:
-                    lost = replace(
-                        lost, workloads=await self._list_owned_workloads(target, timeout)
+                    workloads = await self._list_owned_workloads(target, timeout)
+                    losses = replace(losses, workloads=workloads)
+                if with_creators:
+                    losses = await self._add_creators_if_readable(
+                        target, losses, timeout, extra_kinds
                     )
-                return (
-                    await self._add_creators_to_losses_if_permitted(
-                        target, lost, timeout, extra_protected_kinds
-                    )
-                    if with_creators
-                    else lost
-                )
+                return losses
         except (ApiError, MalformedObjectError, TimeoutError) as error:
             raise CannotDecideError(f"counting the losses failed ({error}).") from error
 
-    async def _count_namespace_deletion_losses(
-        self, namespace: str, timeout: float, *, allow_cached_reads: bool
+    async def _count_in_namespace(
+        self, namespace: str, timeout: float, allow_stale: bool
     ) -> Losses:
-        """Raises ApiError, MalformedObjectError."""
+        """Counts a namespace's PVCs and load balancers. Raises ApiError, MalformedObjectError."""
         path = build_namespace_path(namespace)
-        claims, balancers = await asyncio.gather(
+        pvcs, balancers = await asyncio.gather(
             self._list_objects(
                 f"{path}/persistentvolumeclaims",
                 bool,
                 timeout,
                 accept=METADATA_ONLY,
-                allow_cached_reads=allow_cached_reads,
+                allow_stale=allow_stale,
             ),
             self._list_objects(
-                f"{path}/services",
-                lambda service: get_string(service, "spec", "type") == "LoadBalancer",
-                timeout,
-                allow_cached_reads=allow_cached_reads,
+                f"{path}/services", _is_load_balancer, timeout, allow_stale=allow_stale
             ),
         )
-        return Losses(volumes=sum(claims), load_balancers=sum(balancers))
+        return Losses(volumes=sum(pvcs), load_balancers=sum(balancers))
 
-    async def _count_owned_pvcs_and_load_balancers(
-        self, target: Target, timeout: float, *, allow_cached_reads: bool
-    ) -> Losses:
-        """Counts the PVCs that the target owns, and a Service's load balancer. Raises ApiError,
-        MalformedObjectError, CannotDecideError.
+    async def _count_owned(self, target: Target, timeout: float, allow_stale: bool) -> Losses:
+        """Counts the PVCs that the target owns, and a Service's load balancer.
+
+        Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        path = build_namespace_path(target.namespace) if target.namespace else "/api/v1"
-        claims = await self._list_objects(
-            f"{path}/persistentvolumeclaims",
-            trim_to_ownership_fields,
-            timeout,
-            accept=METADATA_ONLY,
-            allow_cached_reads=allow_cached_reads,
-        )
-        namespaces = (
-            []
-            if target.namespace
-            else await self._list_objects(
-                "/api/v1/namespaces",
+
+        async def list_metadata(path: str) -> list[JsonObject]:
+            return await self._list_objects(
+                path,
                 trim_to_ownership_fields,
                 timeout,
                 accept=METADATA_ONLY,
-                allow_cached_reads=allow_cached_reads,
+                allow_stale=allow_stale,
             )
+
+        pvcs = await list_metadata(_build_pvcs_path(target.namespace))
+        namespaces = []
+        if not target.namespace:
+            namespaces = await list_metadata("/api/v1/namespaces")
+        losses = await find_owned_pvcs(
+            target, namespaces, pvcs, self._create_owner_resolver(timeout)
         )
-        lost = await find_owned_pvcs(
-            target, namespaces, claims, self._create_owner_resolver(timeout)
-        )
-        service = (
-            await self.read_target(target, timeout=timeout) if target.kind == SERVICES else None
-        )
-        return (
-            replace(lost, load_balancers=1)
-            if get_string(service, "spec", "type") == "LoadBalancer"
-            else lost
-        )
+        if target.kind == SERVICES:
+            service = await self.read_target(target, timeout=timeout)
+            if _is_load_balancer(service):
+                return replace(losses, load_balancers=1)
+        return losses
 
     async def _list_owned_workloads(
         self, target: Target, timeout: float
@@ -281,91 +273,72 @@ class ApiTargetReader:
         resolver = create_workload_owner_resolver(self._api, read, stop_at=[target.kind])
         return await find_owned_workloads(target, dict(zip(kinds, listed, strict=True)), resolver)
 
-    async def _add_creators_to_losses_if_permitted(
-        self,
-        target: Target,
-        losses: Losses,
-        timeout: float,
-        extra_protected_kinds: Collection[GroupResource],
+    async def _add_creators_if_readable(
+        self, target: Target, losses: Losses, timeout: float, extra_kinds: Collection[GroupResource]
     ) -> Losses:
         """The losses, together with the creators of the lost objects.
 
         If our ClusterRole lacks permissions, as before an upgrade, or a third-party kind cannot be
         listed, the creators count as unknown, and reviewers can still approve.
 
-        Raises the other errors of `_add_creators_to_losses`.
+        Raises the other errors of `_add_creators`.
         """
         try:
-            return await self._add_creators_to_losses(
-                target, losses, timeout, extra_protected_kinds
-            )
+            return await self._add_creators(target, losses, timeout, extra_kinds)
         except ApiError as error:
             if error.status != _FORBIDDEN and not isinstance(error, _UnlistableKindError):
                 raise
-            return replace(losses, creators=frozenset({""}), data_creators=frozenset({""}))
+            return replace(losses, creators=_UNKNOWN_CREATOR, data_creators=_UNKNOWN_CREATOR)
 
-    async def _add_creators_to_losses(
-        self,
-        target: Target,
-        losses: Losses,
-        timeout: float,
-        extra_protected_kinds: Collection[GroupResource],
+    async def _add_creators(
+        self, target: Target, losses: Losses, timeout: float, extra_kinds: Collection[GroupResource]
     ) -> Losses:
-        """The losses, together with the creators of the PVCs that would be deleted and, for a
-        namespace, of all its other protected objects.
+        """Adds who created the lost PVCs and, for a namespace, its other protected objects.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         path = build_namespace_path(target.name if target.kind == NAMESPACES else target.namespace)
-        going = {target.name} if target.kind == PVCS else {*losses.claims}
-        if not going and target.kind != NAMESPACES:
+        lost_names = {target.name} if target.kind == PVCS else {*losses.claims}
+        if not lost_names and target.kind != NAMESPACES:
             return replace(losses, creators=frozenset(), data_creators=frozenset())
-        claims = await self._list_objects(
+        pvcs = await self._list_objects(
             f"{path}/persistentvolumeclaims", trim_to_ownership_fields, timeout
         )
-        sets = await self._list_objects(
+        stateful_sets = await self._list_objects(
             f"{path.replace('/api/v1', '/apis/apps/v1', 1)}/statefulsets",
             trim_stateful_set,
             timeout,
         )
         contents: Mapping[GroupResource, Sequence[JsonObject]] = {}
         if target.kind == NAMESPACES:
-            going = {get_name(claim) for claim in claims if not is_ephemeral_pvc(claim)}
-            contents = await self._list_namespace_contents(
-                path, {*CREATOR_TRACKED_KINDS, *extra_protected_kinds} - {PVCS}, timeout
-            )
-            if name := await self._find_object_never_own_work(
-                contents, claims, extra_protected_kinds, timeout
-            ):
-                nobody = frozenset({""})
+            lost_names = {get_name(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc)}
+            kinds = {*CREATOR_TRACKED_KINDS, *extra_kinds} - {PVCS}
+            contents = await self._list_namespace_contents(path, kinds, timeout)
+            if name := await self._find_object_never_own_work(contents, pvcs, extra_kinds, timeout):
                 return replace(
-                    losses, creators=nobody, data_creators=nobody, examples=((NEVER_OWN, name),)
+                    losses,
+                    creators=_UNKNOWN_CREATOR,
+                    data_creators=_UNKNOWN_CREATOR,
+                    examples=((NEVER_OWN, name),),
                 )
-        inside = [(kind, each) for kind in contents for each in contents[kind]]
-        owning = [(kind, each) for kind, each in inside if kind in DATA_KINDS]
-
-        async def read_volume(name: str) -> JsonObject | None:
-            return await self.read_target(
-                Target("", "v1", "persistentvolumes", name), timeout=timeout
-            )
-
-        found = CreatorFinder(self._create_owner_resolver(timeout), read_volume, sets)
-        creators = await found.find_creators(
-            inside, [claim for claim in claims if get_name(claim) in going]
-        )
+        objects = [(kind, each) for kind in contents for each in contents[kind]]
+        data_objects = [(kind, each) for kind, each in objects if kind in DATA_KINDS]
+        lost_pvcs = [pvc for pvc in pvcs if get_name(pvc) in lost_names]
+        read_volume = partial(self._read_volume, timeout=timeout)
+        finder = CreatorFinder(self._create_owner_resolver(timeout), read_volume, stateful_sets)
+        creators = await finder.find_creators(objects, lost_pvcs)
+        data_creators = await finder.find_creators(data_objects, [])
         return replace(
             losses,
             creators=frozenset(creators),
-            data_creators=frozenset(await found.find_creators(owning, [])),
+            data_creators=frozenset(data_creators),
             examples=tuple(creators.items()),
         )
 
     async def _list_namespace_contents(
         self, namespace_path: str, kinds: Collection[GroupResource], timeout: float
     ) -> Mapping[GroupResource, Sequence[JsonObject]]:
-        """The objects of these kinds in a namespace, which is given by its API path. Raises
-        ApiError, MalformedObjectError.
-        """
+        """The objects of these kinds in a namespace. Raises ApiError, MalformedObjectError."""
         within = namespace_path.removeprefix("/api/v1")
 
         async def list_objects_of_kind(kind: GroupResource, api_root: str) -> list[JsonObject]:
@@ -397,16 +370,17 @@ class ApiTargetReader:
         self,
         contents: Mapping[GroupResource, Sequence[JsonObject]],
         pvcs: Sequence[JsonObject],
-        listed_kinds: Collection[GroupResource],
+        extra_kinds: Collection[GroupResource],
         timeout: float,
     ) -> str:
-        """The name of an object that can never be own work (decision/own_work.py), and so prevents
-        its namespace from being own work; "" if there is none. Raises CannotDecideError.
+        """The name of an object that can never be own work (decision/own_work.py), or "".
+
+        Such an object prevents its namespace from being own work. Raises CannotDecideError.
         """
-        ancestry = self._create_owner_resolver(timeout)
+        resolver = self._create_owner_resolver(timeout)
         for kind, objects in contents.items():
             for each in objects:
-                if kind in GITOPS_KINDS or kind in listed_kinds:
+                if kind in GITOPS_KINDS or kind in extra_kinds:
                     return get_name(each)
                 if kind in DATA_OWNERS:
                     owner = Target(
@@ -417,48 +391,44 @@ class ApiTargetReader:
                         get_namespace(each),
                         get_uid(each),
                     )
-                    if (await find_owned_pvcs(owner, (), pvcs, ancestry)).volumes is None:
+                    losses = await find_owned_pvcs(owner, (), pvcs, resolver)
+                    if losses.volumes is None:
                         return get_name(each)
         return ""
 
     def _create_owner_resolver(self, timeout: float) -> OwnerResolver:
         return OwnerResolver(self._api, partial(self.read_target, timeout=timeout))
 
-    async def _find_volumes_not_yet_retained(
-        self, target: Target, timeout: float
-    ) -> tuple[str, ...]:
-        """Raises ApiError, MalformedObjectError, CannotDecideError."""
+    async def _read_volume(self, name: str, timeout: float) -> JsonObject | None:
+        return await self.read_target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
+
+    async def _find_unretained_volumes(self, target: Target, timeout: float) -> tuple[str, ...]:
+        """Some of the volumes that would be deleted with the target; empty only if there are none.
+
+        Raises ApiError, MalformedObjectError, CannotDecideError.
+        """
         if target.kind != PVCS and get_losses_known_without_counting(target) is not None:
             return ()  # Deleting this target deletes no PVCs
+        pvcs = await self._list_lost_pvcs(target, timeout)
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
         # the PVC's UID.
-        claims = {
-            (get_string(claim, "spec", "volumeName"), get_uid(claim))
-            for claim in await self._list_bound_pvcs(target, timeout)
+        bindings = {
+            (name, get_uid(pvc)) for pvc in pvcs if (name := get_string(pvc, "spec", "volumeName"))
         }
-        waiting = sorted(
-            claims
-            - (
-                await self._list_retained_volumes(timeout)
-                if len(claims) > _MAX_PARALLEL_READS
-                else frozenset()
-            )
-        )
-        for start in range(0, len(waiting), _MAX_PARALLEL_READS):
-            some = waiting[start : start + _MAX_PARALLEL_READS]
-            found = await asyncio.gather(
-                *(
-                    self.read_target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
-                    for name, _ in some
-                )
-            )
-            if lost := tuple(
+        if len(bindings) > _MAX_PARALLEL_READS:
+            bindings -= await self._list_retained_volumes(timeout)
+        unchecked = sorted(bindings)
+        for start in range(0, len(unchecked), _MAX_PARALLEL_READS):
+            batch = unchecked[start : start + _MAX_PARALLEL_READS]
+            volumes = await asyncio.gather(*(self._read_volume(name, timeout) for name, _ in batch))
+            unretained = tuple(
                 name
-                for (name, claim), disk in zip(some, found, strict=True)
-                if disk and _is_deleted_with_pvc(disk, claim)
-            ):
+                for (name, pvc_uid), volume in zip(batch, volumes, strict=True)
+                if volume and _is_deleted_with_pvc(volume, pvc_uid)
+            )
+            if unretained:
                 # Stop reading: one volume that is not yet retained is enough to deny the deletion
-                return lost
+                return unretained
         return ()
 
     async def _list_retained_volumes(self, timeout: float) -> frozenset[tuple[str, str]]:
@@ -466,58 +436,41 @@ class ApiTargetReader:
 
         Listing takes fewer requests than reading each volume. Raises ApiError, MalformedObjectError.
         """
-        found, query = set[tuple[str, str]](), {"labelSelector": LABEL_KEPT, "limit": "500"}
+        retained: set[tuple[str, str]] = set()
+        query = {"labelSelector": LABEL_KEPT, "limit": "500"}
         while True:
             page = await self._api.get("/api/v1/persistentvolumes", query=query, timeout=timeout)
-            disks, following = parse_list_page(page)
-            for disk in disks:
-                claim = get_string(disk, "spec", "claimRef", "uid")
-                if not _is_deleted_with_pvc(disk, claim):
-                    found.add((get_name(disk), claim))
-            if not following:
-                return frozenset(found)
-            query["continue"] = following
+            volumes, next_page = parse_list_page(page)
+            for volume in volumes:
+                pvc_uid = get_string(volume, "spec", "claimRef", "uid")
+                if not _is_deleted_with_pvc(volume, pvc_uid):
+                    retained.add((get_name(volume), pvc_uid))
+            if not next_page:
+                return frozenset(retained)
+            query["continue"] = next_page
 
-    async def _list_bound_pvcs(self, target: Target, timeout: float) -> list[JsonObject]:
-        """The bound PVCs that would be deleted with the target.
+    async def _list_lost_pvcs(self, target: Target, timeout: float) -> list[JsonObject]:
+        """The PVCs that would be deleted with the target.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         if target.kind == PVCS:
-            claims = [
-                trim_to_ownership_fields(await self.read_target(target, timeout=timeout) or {})
-            ]
-        else:
-            within = target.name if target.kind == NAMESPACES else target.namespace
-            path = build_namespace_path(within) if within else "/api/v1"
-            going = (
-                None
-                if target.kind == NAMESPACES
-                else {
-                    *(
-                        await self._count_owned_pvcs_and_load_balancers(
-                            target, timeout, allow_cached_reads=False
-                        )
-                    ).claims
-                }
-            )
-            found = (
-                await self._list_objects(
-                    f"{path}/persistentvolumeclaims", trim_to_ownership_fields, timeout
-                )
-                if going is None or going
-                else []
-            )
-            claims = [
-                each
-                for each in found
-                if (
-                    not is_ephemeral_pvc(each)
-                    if going is None
-                    else _format_pvc_name(each, target) in going
-                )
-            ]
-        return [claim for claim in claims if get_string(claim, "spec", "volumeName")]
+            pvc = await self.read_target(target, timeout=timeout)
+            return [trim_to_ownership_fields(pvc or {})]
+        if target.kind == NAMESPACES:
+            pvcs = await self._list_pvcs(target.name, timeout)
+            return [pvc for pvc in pvcs if not is_ephemeral_pvc(pvc)]
+        losses = await self._count_owned(target, timeout, allow_stale=False)
+        owned = set(losses.claims)
+        if not owned:
+            return []
+        pvcs = await self._list_pvcs(target.namespace, timeout)
+        return [pvc for pvc in pvcs if _format_pvc_name(pvc, target) in owned]
+
+    async def _list_pvcs(self, namespace: str, timeout: float) -> list[JsonObject]:
+        return await self._list_objects(
+            _build_pvcs_path(namespace), trim_to_ownership_fields, timeout
+        )
 
     async def _list_objects(
         self,
@@ -526,28 +479,26 @@ class ApiTargetReader:
         timeout: float,
         *,
         accept: str = "application/json",
-        allow_cached_reads: bool = False,
+        allow_stale: bool = False,
     ) -> list[T]:
         """All objects of a collection, each converted by `parse`."""
-        parts = self._api.list_pages(
-            path, accept=accept, timeout=timeout, cached=allow_cached_reads
-        )
-        return [parse(each) async for part in parts for each in part.objects]
+        pages = self._api.list_pages(path, accept=accept, timeout=timeout, cached=allow_stale)
+        return [parse(each) async for page in pages for each in page.objects]
 
 
-def get_extra_protected_kinds(cluster_state: Snapshot, target: Target) -> frozenset[GroupResource]:
-    """If the target is a namespace: the kinds that its enforcing environments list under
-    `resources`.
-    """
-    namespace = cluster_state.namespaces.get(target.name)
-    return frozenset(
-        kind
-        for each in cluster_state.environments.values()
-        if target.kind == NAMESPACES
-        and each.mode is Mode.ENFORCE
-        and (namespace is None or each.covers_namespace(target.name, namespace.labels))
-        for kind in each.resources
-    )
+def get_extra_protected_kinds(snapshot: Snapshot, target: Target) -> frozenset[GroupResource]:
+    """For a namespace, the kinds that its enforcing environments list under `resources`."""
+    if target.kind != NAMESPACES:
+        return frozenset()
+    namespace = snapshot.namespaces.get(target.name)
+    kinds: set[GroupResource] = set()
+    for environment in snapshot.environments.values():
+        if environment.mode is not Mode.ENFORCE:
+            continue
+        # Any environment may cover a namespace that is not in the cache yet.
+        if namespace is None or environment.covers_namespace(target.name, namespace.labels):
+            kinds.update(environment.resources)
+    return frozenset(kinds)
 
 
 def build_target_path(target: Target) -> str:
@@ -570,16 +521,24 @@ def build_namespace_path(name: str) -> str:
     return f"/api/v1/namespaces/{quote(name, safe='')}"
 
 
+def _build_pvcs_path(namespace: str) -> str:
+    """The API path of a namespace's PVCs. For the namespace "", that of all PVCs."""
+    root = build_namespace_path(namespace) if namespace else "/api/v1"
+    return f"{root}/persistentvolumeclaims"
+
+
+def _is_load_balancer(service: JsonObject | None) -> bool:
+    return get_string(service, "spec", "type") == "LoadBalancer"
+
+
 def _is_deleted_with_pvc(volume: JsonObject, pvc_uid: str) -> bool:
     """Whether the volume's disk is deleted together with the PVC that has this UID."""
-    return get_string(volume, "spec", "claimRef", "uid") == pvc_uid and get_string(
-        volume, "spec", "persistentVolumeReclaimPolicy"
-    ) not in ("", RETAIN)
+    is_bound = get_string(volume, "spec", "claimRef", "uid") == pvc_uid
+    policy = get_string(volume, "spec", "persistentVolumeReclaimPolicy")
+    return is_bound and policy not in ("", RETAIN)
 
 
 def _format_pvc_name(pvc: JsonObject, target: Target) -> str:
-    """The PVC's name as `find_owned_pvcs` reports it: with its namespace if the target is
-    cluster-scoped.
-    """
+    """The name as `find_owned_pvcs` reports it: with the namespace if the target has none."""
     name = get_name(pvc)
     return name if target.namespace else f"{get_namespace(pvc)}/{name}"

@@ -1,6 +1,4 @@
-"""The two views of the cluster that decisions use: the in-memory cache, and a live read from the
-API server.
-"""
+"""The two views of the cluster that decisions use: the cache, and a live read from the API server."""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
@@ -24,14 +22,10 @@ class Watches(Protocol):
         """The current watch error of each collection, by API path."""
 
     def add_listener(self, path: str, listener: Callable[[str, JsonObject], None]) -> None:
-        """Registers a listener that receives the event type (ADDED, MODIFIED or DELETED) and the
-        object.
-        """
+        """The listener receives the event type (ADDED, MODIFIED or DELETED) and the object."""
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises CannotDecideError if one of the collections is not synced yet, or its watch was silent
-        for too long.
-        """
+        """Raises CannotDecideError if a collection is not synced, or its watch was silent too long."""
 
 
 class CachedState(Protocol):
@@ -52,47 +46,49 @@ class LiveReadQuery:
     """Whether to find out who created the lost objects."""
     all_requests: bool = False
     """Whether to read all change requests. They show whether registration is closed."""
-    disks: Target | None = None
+    volumes_of: Target | None = None
     """The target for which to check that its volumes are retained."""
-    replaced: tuple[Target, ...] = ()
-    """For these targets, read the requests to delete earlier objects with the same name, and their
-    approvals.
+    recreated: tuple[Target, ...] = ()
+    """The targets that may have been recreated after an approved deletion.
+
+    The change requests to delete earlier objects with their names are read, with their approvals.
     """
 
-    def merge_with(self, other_query: "LiveReadQuery") -> "LiveReadQuery":
+    def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
         """Combines two queries, because a decision may need the results of both."""
         return LiveReadQuery(
-            requests=tuple(dict.fromkeys((*self.requests, *other_query.requests))),
-            namespace=other_query.namespace,
-            losses=tuple(dict.fromkeys((*self.losses, *other_query.losses))),
-            with_creators=self.with_creators or other_query.with_creators,
-            all_requests=self.all_requests or other_query.all_requests,
-            disks=self.disks or other_query.disks,
-            replaced=tuple(dict.fromkeys((*self.replaced, *other_query.replaced))),
+            requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
+            namespace=other.namespace,
+            losses=tuple(dict.fromkeys((*self.losses, *other.losses))),
+            with_creators=self.with_creators or other.with_creators,
+            all_requests=self.all_requests or other.all_requests,
+            volumes_of=self.volumes_of or other.volumes_of,
+            recreated=tuple(dict.fromkeys((*self.recreated, *other.recreated))),
         )
 
-    def is_superset_of(self, other_query: "LiveReadQuery") -> bool:
+    def is_superset_of(self, other: "LiveReadQuery") -> bool:
         """Whether the result of this query also contains everything that the other one asks for."""
         return (
-            set(other_query.requests) <= set(self.requests)
-            and set(other_query.losses) <= set(self.losses)
-            and other_query.namespace == self.namespace
-            and (self.with_creators or not other_query.with_creators)
-            and (self.all_requests or not other_query.all_requests)
-            and other_query.disks in (None, self.disks)
-            and set(other_query.replaced) <= set(self.replaced)
+            set(other.requests) <= set(self.requests)
+            and set(other.losses) <= set(self.losses)
+            and other.namespace == self.namespace
+            and (self.with_creators or not other.with_creators)
+            and (self.all_requests or not other.all_requests)
+            and other.volumes_of in (None, self.volumes_of)
+            and set(other.recreated) <= set(self.recreated)
         )
 
 
 @dataclass(frozen=True, slots=True)
 class LiveReadResult:
-    """A consistent view of the cluster that was read after the admission request arrived."""
+    """What was read from the API server after the admission request arrived."""
 
     snapshot: Snapshot
+    """Change requests and namespaces that the query did not ask for are still those of the cache."""
     namespace: Namespace | None
     """None if the namespace no longer exists."""
     losses: Mapping[Target, Losses]
-    disks: tuple[str, ...] = ()
+    unretained_volumes: tuple[str, ...] = ()
     """Volumes that would be deleted with the target, because their reclaim policy is not Retain."""
 
 

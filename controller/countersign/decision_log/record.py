@@ -1,6 +1,6 @@
 """The decision record, and the hash chain that links each record of a process to the previous one.
 
-A line is one JSON object. Its `hash` is the sha256 of the canonical JSON (`document.canonical`) of
+A line is one JSON object. Its `hash` is the sha256 of the canonical JSON (kube/document.py) of
 all other fields. One of these is `prev`, the hash of the previous record. A log therefore still
 verifies after a log collector has changed white space, the order of fields, or the order of lines.
 
@@ -30,10 +30,9 @@ class DecisionLog(Protocol):
         """The position of the last record: REPLICA/PROCESS:SEQ:HASH."""
 
     def append(self, record: Mapping[str, object]) -> None:
-        """Writes one record, chained to the previous one, and passes it to the operating system
-        before returning.
+        """Writes one record, chained to the previous one.
 
-        Raises OSError.
+        The operating system has the record when this returns. Raises OSError.
         """
 
 
@@ -52,9 +51,9 @@ _MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integer
 
 
 def build_decision_record(
-    request: Request, admission_response: AdmissionAnswer, *, now: datetime, milliseconds: float
+    request: Request, answer: AdmissionAnswer, *, now: datetime, milliseconds: float
 ) -> dict[str, object]:
-    """The log record of one admission response.
+    """The log record of one decision.
 
     `answer.chain` adds the decision's context: agents, sponsors, reviewers, environments,
     changeRequest, approvals.
@@ -63,10 +62,10 @@ def build_decision_record(
     forge them.
     """
     return {
-        **admission_response.chain,
+        **answer.chain,
         **_build_request_fields(request, now),
-        "decision": "Allow" if admission_response.allowed else "Refuse",
-        "reason": admission_response.reason.value,
+        "decision": "Allow" if answer.allowed else "Refuse",
+        "reason": answer.reason.value,
         "milliseconds": round(milliseconds, 3),
     }
 
@@ -74,22 +73,23 @@ def build_decision_record(
 def build_record_of_undecided_write(
     request: Request, agent: Agent | None, *, now: datetime
 ) -> dict[str, object]:
-    """The log record of a write request on which the webhook made no decision. It has no
-    `build_decision_record`, and none of the object's contents.
+    """The log record of a write request on which the webhook made no decision.
 
-    `agent` is None if the webhook knows no AgentIdentity for the requester.
+    It has no `decision`, and none of the object's contents. `agent` is None if the webhook knows no
+    AgentIdentity for the requester.
     """
-    who = (
-        {"kind": "Agent", "agents": list(agent.identities), "sponsors": list(agent.sponsors)}
-        if agent
-        else {}
-    )
+    who: dict[str, object] = {}
+    if agent:
+        who = {"kind": "Agent", "agents": list(agent.identities), "sponsors": list(agent.sponsors)}
     # Set `changeRequest` to an empty string, so that log readers can skip this record without
     # parsing it.
     return {**who, **_build_request_fields(request, now), "attempted": True, "changeRequest": ""}
 
 
 def _build_request_fields(request: Request, now: datetime) -> dict[str, object]:
+    resource = request.resource
+    if request.subresource:
+        resource = f"{resource}/{request.subresource}"
     return {
         "time": render_time_microseconds(now),
         "uid": request.uid,
@@ -98,9 +98,7 @@ def _build_request_fields(request: Request, now: datetime) -> dict[str, object]:
         "target": {
             "group": request.group,
             "version": request.version,
-            "resource": f"{request.resource}/{request.subresource}"
-            if request.subresource
-            else request.resource,
+            "resource": resource,
             "namespace": request.namespace,
             "name": truncate_text(request.target_name),
             "uid": truncate_text(request.target_uid),
@@ -113,9 +111,8 @@ def _build_request_fields(request: Request, now: datetime) -> dict[str, object]:
 def extract_credential_fields(user: UserInfo) -> dict[str, object]:
     record: dict[str, object] = {}
     if user.username.startswith(_SERVICE_ACCOUNT_PREFIX):
-        record["serviceAccount"] = user.username.removeprefix(_SERVICE_ACCOUNT_PREFIX).replace(
-            ":", "/", 1
-        )
+        account = user.username.removeprefix(_SERVICE_ACCOUNT_PREFIX)
+        record["serviceAccount"] = account.replace(":", "/", 1)
     for name, key in (("pod", "pod-name"), ("node", "node-name"), ("credential", "credential-id")):
         if values := user.extra.get(_USER_EXTRA_PREFIX + key):
             record[name] = truncate_text(values[0])
@@ -124,7 +121,7 @@ def extract_credential_fields(user: UserInfo) -> dict[str, object]:
 
 def truncate_text(text: str) -> str:
     """Truncates text from an AdmissionReview, because a forged one may contain megabytes."""
-    return text if len(text) <= _MAX_TEXT_LENGTH else text[:_MAX_TEXT_LENGTH]
+    return text[:_MAX_TEXT_LENGTH]
 
 
 def build_process_start_record(*, now: datetime, version: str) -> dict[str, object]:
@@ -143,9 +140,7 @@ class ChainHead:
 
     @property
     def position(self) -> str:
-        """The position of the last record, in the form that witnesses outside the log store:
-        REPLICA/PROCESS:SEQ:HASH.
-        """
+        """The position of the last record, as witnesses store it: REPLICA/PROCESS:SEQ:HASH."""
         return f"{self.replica}/{self.process}:{self.seq - 1}:{self.head}"
 
     def append(self, record: Mapping[str, object]) -> tuple[str, "ChainHead"]:
@@ -160,9 +155,9 @@ class ChainHead:
         # `json.dumps` is faster than `render_canonical_json`, and writes the same text for records.
         body = json.dumps(members, sort_keys=True, separators=(",", ":"), allow_nan=False)
         digest = hashlib.sha256(body.encode("ascii")).hexdigest()
-        return f'{body[:-1]},"hash":"{digest}"}}', ChainHead(
-            self.replica, self.process, self.seq + 1, digest
-        )
+        # The hash becomes the last field, before the closing brace.
+        line = f'{body[:-1]},"hash":"{digest}"}}'
+        return line, ChainHead(self.replica, self.process, self.seq + 1, digest)
 
 
 @dataclass(slots=True)
@@ -193,15 +188,15 @@ class HashChain:
 
     def get_hash(self, seq: int) -> str:
         """The hash of a record; "" if it was not read yet."""
-        page, start = self._pages.get(seq >> 4, b""), (seq & 15) * 32
+        page = self._pages.get(seq >> 4, b"")
+        start = (seq & 15) * 32
         return page[start : start + 32].hex().replace(_EMPTY_HASH, "")
 
     def add_record(self, seq: int, previous_hash: str, record_hash: str, log_position: int) -> bool:
         """Adds a record. Returns whether its hashes match those of its predecessor and successor."""
+        page = self._pages.setdefault(seq >> 4, bytearray(16 * 32))
         start = (seq & 15) * 32
-        self._pages.setdefault(seq >> 4, bytearray(16 * 32))[start : start + 32] = bytes.fromhex(
-            record_hash
-        )
+        page[start : start + 32] = bytes.fromhex(record_hash)
         before = self.get_hash(seq - 1)
         if before:
             self.ends.remove(seq - 1)
@@ -210,7 +205,8 @@ class HashChain:
         if not self.get_hash(seq + 1):
             self.ends.add(seq)
         follows = previous_hash == before or (not before and seq > 0)
-        return self.awaited.pop(seq, (record_hash, 0))[0] == record_hash and follows
+        expected_hash, _ = self.awaited.pop(seq, (record_hash, 0))
+        return follows and record_hash == expected_hash
 
 
 @dataclass(slots=True)
@@ -233,7 +229,8 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
 
     Raises NoRecordError.
     """
-    result, changed = LogVerification(), set[str]()
+    result = LogVerification()
+    changed: set[str] = set()  # the hashes that changed records state
 
     def add_error(message: str) -> None:
         if message:
@@ -249,15 +246,8 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
         if not link or stated != _compute_sha256(body + "}") + '"}':
             return False
         result.records += 1
-        add_error(
-            _check_chain_link(
-                result,
-                f"{link['replica']}/{link['process']}",
-                int(link["seq"]),
-                link["prev"],
-                stated[:-2],
-            )
-        )
+        process = f"{link['replica']}/{link['process']}"
+        add_error(_check_chain_link(result, process, int(link["seq"]), link["prev"], stated[:-2]))
         return True
 
     for found in extract_records(log_entries, verify_unmodified_line):
@@ -269,15 +259,11 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
     return result
 
 
-def _check_record(
-    record: ExtractedRecord, verification: LogVerification, tampered_record_hashes: set[str]
-) -> str:
+def _check_record(record: ExtractedRecord, verification: LogVerification, changed: set[str]) -> str:
     """Returns what is wrong with a record, or "" if it is valid."""
-    members = (
-        _normalize_numbers(record.members)
-        if type(record.members.get("seq")) is ExactNumber
-        else record.members
-    )
+    members = record.members
+    if type(members.get("seq")) is ExactNumber:
+        members = _normalize_numbers(members)
     if record.fault:
         return f"A record {record.fault}. It begins with {record.text[:60]}"
     for key, kind in (
@@ -289,10 +275,11 @@ def _check_record(
     ):
         if type(members.get(key)) is not kind:
             return f"A record lacks {key!r}. It begins with {render_canonical_json(members)[:60]}"
-    process, stated = f"{members['replica']}/{members['process']}", members["hash"]
+    process = f"{members['replica']}/{members['process']}"
+    stated = members["hash"]
     if has_valid_hash(members):
         return _check_chain_link(verification, process, members["seq"], members["prev"], stated)
-    tampered_record_hashes.add(stated)
+    changed.add(stated)
     return f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states."
 
 
@@ -302,33 +289,31 @@ def _check_chain_link(
     """Adds a record to its hash chain. Returns why it does not fit there, or "" if it does."""
     chain = verification.chains.setdefault(process, HashChain())
     if known := chain.get_hash(seq):
-        verification.repeated += known == stated_hash
-        return (
-            ""
-            if known == stated_hash
-            else f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
-        )
+        if known != stated_hash:
+            return f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
+        verification.repeated += 1
+        return ""
     if not chain.add_record(seq, previous_hash, stated_hash, verification.records):
         return f"Record {seq} of {process} breaks the hash chain with the record before or after it: one of them was changed or replaced."
     return ""
 
 
 def _find_chain_gaps(
-    chain_name: str, chain: HashChain, tampered_record_hashes: set[str]
+    process: str, chain: HashChain, changed: set[str]
 ) -> Iterator[tuple[int, str]]:
     """Yields an error message for each gap, with the log position of the record after it.
 
     A modified record is not reported as a gap as well.
     """
     for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
-        first, (prev, place) = end + 1, chain.awaited[last]
-        if prev not in tampered_record_hashes:
-            yield (
-                place,
-                f"Record {first} of {chain_name} is missing."
-                if first == last
-                else f"Records {first} to {last} of {chain_name} are missing.",
-            )
+        first = end + 1
+        last_hash, position = chain.awaited[last]
+        if last_hash in changed:
+            continue
+        if first == last:
+            yield position, f"Record {first} of {process} is missing."
+        else:
+            yield position, f"Records {first} to {last} of {process} are missing."
 
 
 def has_valid_hash(record_fields: Json) -> bool:

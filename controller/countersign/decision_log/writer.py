@@ -1,5 +1,8 @@
-"""Writes the decision log to stdout before the webhook responds: one JSON object per line, linked
-in a hash chain (decision_log/record.py).
+"""Writes the decision log to stdout: one JSON object per line, in a hash chain (record.py).
+
+The write is synchronous, so the webhook answers only after the record has left the process. The
+chain advances only after a complete write. A write that fails halfway leaves a torn line, which the
+next record ends with a newline before its own.
 """
 
 import errno
@@ -44,20 +47,23 @@ class StreamDecisionLog:
         self._copy = copy
         self._descriptor = descriptor
         self._patience = patience
-        self._link = ChainHead(replica=replica, process=secrets.token_hex(8))
+        self._head = ChainHead(replica=replica, process=secrets.token_hex(8))
         self._torn = False
         self.append(build_process_start_record(now=clock.now(), version=version))
 
     @property
     def position(self) -> str:
-        return self._link.position
+        return self._head.position
 
     def append(self, record: Mapping[str, object]) -> None:
-        line, link = self._link.append(record)
-        self._write_with_timeout((b"\n" if self._torn else b"") + line.encode("ascii") + b"\n")
-        self._link = link
+        line, head = self._head.append(record)
+        data = line.encode("ascii") + b"\n"
+        if self._torn:
+            data = b"\n" + data
+        self._write_with_timeout(data)
+        self._head = head
         if self._copy is not None:
-            self._copy(link, record, line)
+            self._copy(head, record, line)
 
     def _write_with_timeout(self, data: bytes) -> None:
         """Write to the descriptor.

@@ -1,5 +1,4 @@
-"""Decodes the AdmissionReviews that the API server sends, and encodes the responses
-(admission.k8s.io/v1).
+"""Decodes the API server's AdmissionReviews (admission.k8s.io/v1), and encodes the responses.
 
 Identity fields have no defaults: a review without a username is rejected, never read as an empty
 user.
@@ -109,7 +108,8 @@ def decode_admission_review(body: bytes) -> Request:
         raise _build_parse_error(body, error) from error
     if review.api_version != API_VERSION or review.kind != KIND:
         raise _build_version_error(review.api_version, review.kind)
-    request, user = review.request, review.request.user_info
+    request = review.request
+    user = request.user_info
     return Request(
         uid=request.uid,
         operation=request.operation,
@@ -132,20 +132,21 @@ def decode_admission_review(body: bytes) -> Request:
 
 
 def decode_review_header(start: bytes) -> Request | None:
-    """Parse who asks for what from the start of a review, or return None. The request has no
-    objects: the API server writes them after the other fields.
+    """Parse who asks for what from the start of a review, or return None.
+
+    The request has no objects: the API server writes them after the other fields.
     """
     header, found, _ = start.partition(b',"object":')
+    if not found:
+        return None
     try:
-        return decode_admission_review(header + b"}}") if found else None
+        return decode_admission_review(header + b"}}")
     except InvalidReviewError:
         return None
 
 
 def check_utf8(body: bytes) -> None:
-    """Raise ValueError if the body is not UTF-8. The decoder does not validate the fields that it
-    skips.
-    """
+    """Raise ValueError if the body is not UTF-8. The decoder does not check fields that it skips."""
     if not body.isascii():
         body.decode()
 
@@ -166,11 +167,9 @@ def _build_parse_error(body: bytes, error: Exception) -> InvalidReviewError:
 
 
 def _build_version_error(api_version: str, kind: str) -> InvalidReviewError:
-    got = (
-        f"{api_version[:64]!a} {kind[:64]!a}"
-        if api_version or kind
-        else "an object without apiVersion and kind"
-    )
+    got = "an object without apiVersion and kind"
+    if api_version or kind:
+        got = f"{api_version[:64]!a} {kind[:64]!a}"
     return InvalidReviewError(
         f"This address only answers {API_VERSION} {KIND}, and this is {got}: "
         f'set admissionReviewVersions to ["v1"] in the webhook configuration that names this address.'
@@ -249,17 +248,14 @@ def encode_admission_response(uid: str, answer: AdmissionAnswer) -> bytes:
             raise ValueError(
                 f"{key!a} cannot be the key of an audit annotation: 63 letters, digits, '.', '_' or '-' at most"
             )
-    return _ENCODER.encode(
-        _ResponseReview(
-            _Response(
-                uid=uid,
-                allowed=answer.allowed,
-                status=None if answer.allowed else _build_failure_status(answer),
-                warnings=_sanitize_warnings(answer.warnings) or None,
-                audit_annotations=dict(answer.audit) or None,
-            )
-        )
+    response = _Response(
+        uid=uid,
+        allowed=answer.allowed,
+        status=None if answer.allowed else _build_failure_status(answer),
+        warnings=_sanitize_warnings(answer.warnings) or None,
+        audit_annotations=dict(answer.audit) or None,
     )
+    return _ENCODER.encode(_ResponseReview(response))
 
 
 def encode_patch_response(uid: str, patch: Sequence[JsonObject]) -> bytes:
@@ -274,40 +270,39 @@ def encode_patch_response(uid: str, patch: Sequence[JsonObject]) -> bytes:
 
 
 def _build_failure_status(answer: AdmissionAnswer) -> _Status:
+    details = None
     # For the reason Invalid, kubectl shows the message only if there are no causes
     # (cmd/util/helpers.go).
-    invalid = answer.code == HTTPStatus.UNPROCESSABLE_ENTITY
-    causes = [] if invalid else [_Cause(reason, message) for reason, message in answer.causes]
+    if answer.causes and answer.code != HTTPStatus.UNPROCESSABLE_ENTITY:
+        details = _Details([_Cause(reason, message) for reason, message in answer.causes])
     return _Status(
         code=answer.code,
         reason=_REASONS.get(answer.code, "Forbidden"),
-        message=_reword_phrases_that_mislead_clients(answer.message),
+        message=_reword_misleading_phrases(answer.message),
         status="Failure",
-        details=_Details(causes) if causes else None,
+        details=details,
     )
 
 
-def _reword_phrases_that_mislead_clients(text: str) -> str:
+def _reword_misleading_phrases(text: str) -> str:
     # Search for each phrase's last word first, which is a hundred times faster than the regular
     # expressions.
     folded = text.casefold()
-    for last, (words, others) in _MISLEADING_PHRASES.items():
-        if last in folded:
-            text = words.sub(others, text)
+    for last_word, (phrase, replacement) in _MISLEADING_PHRASES.items():
+        if last_word in folded:
+            text = phrase.sub(replacement, text)
     return text
 
 
 def _sanitize_warnings(warnings: Iterable[str]) -> list[str]:
     """Make each warning a single line, drop duplicates, and stay within the API server's limits."""
-    selected: list[str] = []
+    lines: list[str] = []
     remaining = MAX_WARNINGS
-    lines = (
-        _reword_phrases_that_mislead_clients(_CONTROL.sub(" ", text).strip()) for text in warnings
-    )
-    for line in dict.fromkeys(
-        line if len(line) <= MAX_WARNING else line[: MAX_WARNING - 1] + "…" for line in lines
-    ):
-        if line and len(line) <= remaining:
+    for warning in warnings:
+        line = _reword_misleading_phrases(_CONTROL.sub(" ", warning).strip())
+        if len(line) > MAX_WARNING:
+            line = line[: MAX_WARNING - 1] + "…"
+        if line and line not in lines and len(line) <= remaining:
             remaining -= len(line)
-            selected.append(line)
-    return selected
+            lines.append(line)
+    return lines

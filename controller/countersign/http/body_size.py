@@ -33,7 +33,9 @@ def _count_brackets(body: bytes) -> int:
 
 
 def _count_brackets_outside_strings(body: bytes) -> int:
-    unescaped, count, in_string = body.replace(b"\\\\", b"").replace(b'\\"', b""), 0, 0
+    unescaped = body.replace(b"\\\\", b"").replace(b'\\"', b"")
+    count = 0
+    in_string = 0  # 1 if the chunk begins inside a string
     for start in range(0, len(unescaped), _CHUNK_BYTES):
         # After splitting at quotes, the parts lie alternately outside and inside of JSON strings.
         parts = unescaped[start : start + _CHUNK_BYTES].split(b'"')

@@ -92,7 +92,9 @@ register_url_convertor("subpath", _SubpathConvertor())
 
 
 class ReviewRoute(APIRoute):
-    """Also answers below its path: the webhook's URLs end in advice for agents, which the API server
+    """A route that checks the caller and the limits before its endpoint runs.
+
+    It also answers below its path: the webhook's URLs end in advice for agents, which the API server
     prints when it gets no answer. Every HTTP method gets the same checks and error messages.
 
     An endpoint raises InvalidReviewError for a body that it cannot answer.
@@ -106,16 +108,16 @@ class ReviewRoute(APIRoute):
         super().__init__(path + "{advice:subpath}", endpoint, **options)
 
     def get_route_handler(self) -> _Handler:
-        call_endpoint, counters = super().get_route_handler(), self.counters
+        call_endpoint = super().get_route_handler()
+        counters = self.counters
+        # Read from the class, since `self` would bind the function as a method.
         answer_unreadable = type(self).answer_unreadable
 
         async def handle_admission_review(request: Request) -> Response:
             if counters is not None:
                 counters.count_request()
             try:
-                response = await _call_with_time_and_memory_limits(
-                    call_endpoint, request, answer_unreadable
-                )
+                response = await _call_within_limits(call_endpoint, request, answer_unreadable)
             except InvalidReviewError as error:
                 if counters is not None:
                     counters.count_malformed_request(error.status)
@@ -128,7 +130,7 @@ class ReviewRoute(APIRoute):
         return handle_admission_review
 
 
-async def _call_with_time_and_memory_limits(
+async def _call_within_limits(
     call_endpoint: _Handler, request: Request, answer_unreadable: AnswerUnreadable | None
 ) -> Response:
     limits: ReviewLimits = request.app.state.review_limits
@@ -145,7 +147,9 @@ async def _call_with_time_and_memory_limits(
                 if answer_unreadable is None or error.status not in _UNREADABLE:
                     raise
                 header = decode_review_header(reader.start)
-                response = answer_unreadable(header, error.status) if header else None
+                if header is None:
+                    raise
+                response = answer_unreadable(header, error.status)
                 if response is None:
                     raise
                 await reader.skip_rest()
@@ -164,9 +168,9 @@ def _get_connection(request: Request) -> Connection:
     return connection
 
 
-def _check_client_certificate(connection: Connection, allowed_common_names: frozenset[str]) -> None:
+def _check_client_certificate(connection: Connection, callers: frozenset[str]) -> None:
     name = connection.client_name
-    if not allowed_common_names or name in allowed_common_names:
+    if not callers or name in callers:
         return
     presented = f"the certificate of {name[:64]!a}" if name else "no client certificate"
     raise InvalidReviewError(

@@ -56,7 +56,10 @@ class HttpServer(uvicorn.Server):
         idle: float = IDLE_TIMEOUT,
         most: int = MAX_CONNECTIONS,
     ) -> None:
-        self.context, self.drain, self.idle, self.most = context, drain, idle, most
+        self.context = context
+        self.drain = drain
+        self.idle = idle
+        self.most = most
         self.draining = False
         self.open: set[Connection] = set()
         config = uvicorn.Config(

@@ -64,7 +64,7 @@ async def build_allow_response(
         return response
     if needs_data_retention(evaluation) and (
         response := await _record_deletion_or_deny(
-            dependencies, request, evaluation, verdict, live_read_result.disks
+            dependencies, request, evaluation, verdict, live_read_result.unretained_volumes
         )
     ):
         return response

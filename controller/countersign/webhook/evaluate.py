@@ -386,8 +386,8 @@ def list_objects_to_read_uncached(evaluation: Evaluation) -> LiveReadQuery:
         losses,
         with_creators=own_work,
         all_requests=_is_initial_reviewer_setup(facts),
-        disks=target if needs_data_retention(evaluation) else None,
-        replaced=_list_possibly_recreated_targets(facts) if own_work else (),
+        volumes_of=target if needs_data_retention(evaluation) else None,
+        recreated=_list_possibly_recreated_targets(facts) if own_work else (),
     )
 
 
