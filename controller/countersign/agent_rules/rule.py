@@ -80,9 +80,7 @@ class RuleFilterInputs:
     data_owners: ObservedOwners = field(default_factory=ObservedOwners)
 
     def render_in_list_cel(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
-        """Return CEL that checks whether `expression` is one of the names. The name `*` matches
-        everything.
-        """
+        """Return CEL that checks whether `text` is one of the names. `*` matches everything."""
         listed = quote_string_list(sorted(names))
         return TRUE if "*" in names or len(listed) > self.max_list_length else f"{text} in {listed}"
 
@@ -121,7 +119,7 @@ class AgentRule:
     account: CelTerm | None = None
     """The ServiceAccount whose permissions the agent would gain.
 
-    In this expression, the variable `related_object` is the object that `reads` names.
+    In this expression, the variable `read` is the object that `reads` names.
     """
     denies_in_audit: bool = False
     """Whether the rule also denies while all environments are in Audit mode.

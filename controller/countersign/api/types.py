@@ -1,5 +1,6 @@
-"""Core types for Countersign's five custom resources (docs/rules.md). `schema` parses JSON into
-them.
+"""Core types for Countersign's five custom resources (docs/rules.md).
+
+api/v1alpha1 parses JSON into them.
 """
 
 from collections.abc import Mapping

@@ -321,8 +321,9 @@ def _list_available_signals(names: Collection[str]) -> list[signal.Signals]:
 
 
 def _list_unignored_signals(names: Collection[str]) -> list[signal.Signals]:
-    """Return those of the named signals that this process does not ignore. `nohup` makes it ignore
-    some, and so do scripts for background jobs.
+    """Return those of the named signals that this process does not ignore.
+
+    It ignores some under `nohup`, or as a script's background job.
     """
     return [
         number

@@ -88,8 +88,10 @@ def _parse_namespace_name(text: str) -> str:
 
 
 def _parse_web_ui_host(text: str) -> str:
-    """Validate the web UI's host name. `localhost` is invalid, because any local program could
-    serve a site there and request passkey signatures.
+    """Validate the web UI's host name.
+
+    The name `localhost` is invalid, because any local program could serve a site there and request
+    passkey signatures.
     """
     if text and not re.fullmatch(
         r"(?=.{4,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.[a-z][-a-z0-9]*[a-z0-9]",

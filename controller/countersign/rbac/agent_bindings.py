@@ -15,8 +15,8 @@ from countersign.rbac.evaluate import Binding, Rbac, RoleRef, Roles
 class AgentRbacIndex:
     """The subset of RBAC that affects these AgentIdentities.
 
-    For them, `find_bypasses_open_to_agent` returns the same result with `get_rbac()` as with all roles and
-    bindings.
+    For them, `find_bypasses_open_to_agent` returns the same result with
+    `get_agent_roles_and_bindings` as with all roles and bindings.
     """
 
     def __init__(

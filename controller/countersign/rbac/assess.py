@@ -333,8 +333,8 @@ def _can_bind_only_read_only_roles(
 def _is_read_only_rule(rule: PolicyRule) -> bool:
     """Whether the rule only allows harmless reads.
 
-    `get` on `nodes/proxy` or `pods/exec` runs commands, so only the subresources log, scale and
-    status count as read-only.
+    The verb `get` on `nodes/proxy` or `pods/exec` runs commands, so only the subresources log,
+    scale and status count as read-only.
     """
     harmless = all(
         resource != ANY and resource.partition("/")[2] in _READ_ONLY_SUBRESOURCES

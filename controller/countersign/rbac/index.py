@@ -19,7 +19,7 @@ T = TypeVar("T", bound=RbacIndex)
 class RbacIndexCache(Generic[T]):
     """Builds an RBAC index on first use, and then updates it incrementally.
 
-    It calls `changed` for each RBAC change that may affect the index, and for every change while
+    It calls `on_change` for each RBAC change that may affect the index, and for every change while
     there is no index.
     """
 

@@ -88,7 +88,7 @@ async def _record_deletion_or_deny(
     unretained_volumes: Sequence[str],
 ) -> AdmissionAnswer | None:
     """Record the deletion in the history. Returns a denial while it could not be undone
-    (docs/rules.md, What is kept).
+    (docs/rules.md, Retention of deleted data).
     """
     context, history = gather_denial_message_inputs(request, evaluation.facts), dependencies.history
     try:

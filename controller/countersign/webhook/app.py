@@ -25,7 +25,7 @@ def create_app(
     seconds: float = REQUEST_SECONDS,
     secret_paths: Mapping[str, Callable[[], str]] | None = None,
 ) -> FastAPI:
-    """The application for an `http.server.Server`.
+    """The application for an `HttpServer`.
 
     Each of the `readiness_checks` returns why the replica is not ready, or an empty text.
     `callers` and `seconds`: see `ReviewLimits`. `secret_paths`: see `WebhookExtension`.

@@ -1,7 +1,7 @@
 """Creates the change request for a denied change.
 
 Several replicas may try at once, but each act gets only one change request per round
-(docs/rules.md, The act).
+(docs/rules.md, Rounds).
 """
 
 import asyncio

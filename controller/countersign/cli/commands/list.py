@@ -127,7 +127,7 @@ def print_pending_requests(
     now: datetime,
     flags: Sequence[str] = (),
 ) -> None:
-    """`derive_reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags,
+    """`reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags,
     which the suggested commands need as well.
     """
     ordered = sort_by_severity(pending_requests, now)

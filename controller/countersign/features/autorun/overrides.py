@@ -44,7 +44,7 @@ def find_settings_overriding_agent_credentials(tool: CodingTool) -> list[str]:
 
 
 def _find_inherited_argo_cd_tokens(tool: CodingTool) -> Iterator[str]:
-    """`autorun` replaces KUBECONFIG in these places, but leaves a token of Argo CD as it is."""
+    """In these places `autorun` replaces KUBECONFIG, but leaves a token of Argo CD as it is."""
     own = _read_settings_file(tool.file())
     for name in _list_argo_cd_variables(get_mapping(own, *tool.section)):
         yield f"{abbreviate_home_path(tool.file())} sets {name}"

@@ -36,7 +36,7 @@ _MAX_CHANGES_LISTED: Final = 5  # The maximum number of changes listed for one r
 def build_request_notification(
     request: ChangeRequest, status: JsonObject, agent_reason: str, now: datetime, page: str = ""
 ) -> Notification:
-    """`agent_reason` is the reason that the agent gave, or "". `ui_host` is the host of the web UI where
+    """`agent_reason` is the reason that the agent gave, or "". `page` is the host of the web UI where
     reviewers approve with passkeys, or "".
     """
     what, link = escape_markup(_describe_request(request)), _format_ui_link(request, page)

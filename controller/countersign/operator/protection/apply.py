@@ -129,9 +129,9 @@ class _LastWrite:
 
 
 class AdmissionObjectWriter:
-    """Applies and restores admission objects. `told` is called for each repair, and `wake` triggers
-    the next `apply_admission_objects`.
+    """Applies and restores admission objects.
 
+    `on_repair` is called for each repair, and `wake` triggers the next `apply_admission_objects`.
     `pause` is the number of seconds between attempts at a write that the loaded policies do not
     allow yet.
     """

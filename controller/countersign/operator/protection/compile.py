@@ -1,8 +1,8 @@
 """Compiles AgentIdentities and environments into all the admission policies and webhook
 configuration that the operator maintains.
 
-Those from `policies` make deletions require approval, those from `rules` and `escalation` prevent
-privilege escalation by agents, and those from `tampering` keep anybody from removing the others.
+Some make deletions require approval, some prevent privilege escalation by agents, and those from
+policies/self_protection keep anybody from removing the others.
 """
 
 import asyncio
@@ -100,7 +100,7 @@ class AdmissionCompiler:
     """Compiles the admission objects, and writes them to the cluster.
 
     `owners` lists the kinds that may own namespaces besides the known ones, as `group/Kind`.
-    `build_policy_write_throttle` turns on the `policy_jail` FlowSchema (policies/hardened/policy_jail.py).
+    `jail` turns on the `policy_jail` FlowSchema (policies/hardened/policy_jail.py).
     `observed` returns what has been seen to own data. `privileged_accounts` returns the privileged
     ServiceAccounts.
     """

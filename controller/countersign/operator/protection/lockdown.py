@@ -33,7 +33,7 @@ _log = logging.getLogger(__name__)
 
 
 class LockdownReconciler:
-    """Reports tampering and maintains the lockdown. `number` generates the ID of a new incident."""
+    """Reports tampering and maintains the lockdown. `new_incident_id` generates an incident's ID."""
 
     def __init__(
         self,

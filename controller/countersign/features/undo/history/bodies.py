@@ -63,7 +63,7 @@ def build_history_entry_body(
 def pack_body(body: JsonObject) -> bytes:
     """Compress a body. Return no bytes if it is too large to store.
 
-    A large body loses its field managers and new values first. `undo` can do without them, and an
+    A large body loses its field managers and new values first: `undo` can do without them, and an
     agent can fill them with anything.
     """
     packed = compress_body(body)

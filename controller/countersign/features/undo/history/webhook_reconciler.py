@@ -52,8 +52,8 @@ _FAILURE_TOLERATED: Final = timedelta(minutes=1)
 class HistoryWebhookReconciler:
     """Writes the history's webhook configuration.
 
-    `get_cluster_config` returns None until the admission objects have been compiled. `keeps` says whether the
-    history is on. `get_deletion_time` returns when the deletion of the object with a given UID
+    `get_cluster_config` returns None until the admission objects have been compiled. `enabled` says
+    whether the history is on. `deleted_at` returns when the deletion of the object with a given UID
     began, if the history knows that.
     """
 
