@@ -38,7 +38,7 @@ from countersign.kube.api import (
 )
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.signatures.statement import compute_requested_change_digest
+from countersign.signatures.statement import compute_act_digest
 
 # List at most twice as many Approvals as the webhook accepts for one change request.
 _MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
@@ -241,7 +241,7 @@ class ApiLiveReader(ApiTargetReader):
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}
         for request in by_name.values():
-            rounds.setdefault(compute_requested_change_digest(request), []).append(request)
+            rounds.setdefault(compute_act_digest(request), []).append(request)
         by_request: dict[str, list[Approval]] = {}
         for approval in approvals:
             by_request.setdefault(approval.change_request, []).append(approval)
@@ -306,9 +306,9 @@ def _merge_requests(
     outdated = [cached.requests[name] for name in live if name in cached.requests]
     current = [requests[name] for name in live if name in requests]
     rounds = dict(cached.rounds)
-    for digest in {compute_requested_change_digest(each) for each in (*outdated, *current)}:
+    for digest in {compute_act_digest(each) for each in (*outdated, *current)}:
         unread = [each for each in cached.rounds.get(digest, ()) if each.meta.name not in live]
-        read = [each for each in current if compute_requested_change_digest(each) == digest]
+        read = [each for each in current if compute_act_digest(each) == digest]
         rounds[digest] = (*unread, *read)
     return _RequestIndex(requests, rounds, {**cached.approvals, **approvals}, cached.queues)
 

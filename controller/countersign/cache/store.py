@@ -32,7 +32,7 @@ from countersign.decision.queues import RequestQueues
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CannotDecideError, CountersignError
-from countersign.signatures.statement import compute_requested_change_digest, render_text_to_sign
+from countersign.signatures.statement import compute_act_digest, render_text_to_sign
 
 T = TypeVar("T")
 
@@ -61,9 +61,9 @@ class ClusterCache:
     derived from the cluster's UID.
     """
 
-    def __init__(self, cluster_name: str, page: WebUiConfig | None = None) -> None:
+    def __init__(self, cluster_name: str, web_ui: WebUiConfig | None = None) -> None:
         self._cluster_name = cluster_name
-        self._page = page
+        self._web_ui = web_ui
         self._objects: dict[str, dict[str, Any]] = {plural: {} for plural in _PARSERS}
         self._unreadable: dict[str, set[str]] = {plural: set() for plural in _PARSERS}
         self._rounds: dict[str, tuple[ChangeRequest, ...]] = {}
@@ -113,7 +113,7 @@ class ClusterCache:
                 approvals=self._approvals,
                 queues=self._queues,
                 namespaces=self._objects["namespaces"],
-                page=self._page,
+                web_ui=self._web_ui,
             )
         return self._snapshot
 
@@ -143,7 +143,7 @@ class ClusterCache:
                 }
             case ChangeRequest():
                 parsed = _compact_change_request(parsed)
-                _add_to_index(self._rounds, compute_requested_change_digest(parsed), parsed)
+                _add_to_index(self._rounds, compute_act_digest(parsed), parsed)
                 self._queues.add(parsed)
             case Approval():
                 _add_to_index(self._approvals, parsed.change_request, parsed)
@@ -166,7 +166,7 @@ class ClusterCache:
         self._unreadable[plural].discard(name)
         match self._objects[plural].pop(name, None):
             case ChangeRequest() as request:
-                _remove_from_index(self._rounds, compute_requested_change_digest(request), name)
+                _remove_from_index(self._rounds, compute_act_digest(request), name)
                 self._queues.remove(request)
             case Approval() as approval:
                 _remove_from_index(self._approvals, approval.change_request, name)

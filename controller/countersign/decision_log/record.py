@@ -55,14 +55,14 @@ def build_decision_record(
 ) -> dict[str, object]:
     """The log record of one decision.
 
-    `answer.chain` adds the decision's context: agents, sponsors, reviewers, environments,
+    `answer.log_fields` adds the decision's context: agents, sponsors, reviewers, environments,
     changeRequest, approvals.
 
     Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can
     forge them.
     """
     return {
-        **answer.chain,
+        **answer.log_fields,
         **_build_request_fields(request, now),
         "decision": "Allow" if answer.allowed else "Refuse",
         "reason": answer.reason.value,
