@@ -108,11 +108,11 @@ FAULTS = (
             "if False"),
     InjectedBug("adding exclusions does not count as weakening", "decision/weakening.py", "bool(excluded)", "False"),
     InjectedBug("the decision uses the cache instead of the live read", "webhook/live_decision.py",
-            "request, evaluation.facts.change, live_read.snapshot, now, live_read.losses",
-            "request, evaluation.facts.change, evaluation.facts.snapshot, now, live_read.losses"),
+            "change, live_read.snapshot, now, live_read.losses",
+            "change, admission.dependencies.state.snapshot(), now, live_read.losses"),
     InjectedBug("a decision raises an exception", "webhook/evaluate.py",
-            "        who = cluster_state.directory.identify_user(request.user)\n",
-            "        who = cluster_state.directory.identify_user(request.user)\n        assert len(cluster_state.reviewers) > 2\n"),
+            "        who = snapshot.directory.identify_user(request.user)\n",
+            "        who = snapshot.directory.identify_user(request.user)\n        assert len(snapshot.reviewers) > 2\n"),
 )  # fmt: skip
 
 

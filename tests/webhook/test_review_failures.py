@@ -14,12 +14,12 @@ ADMIN = build_user_info("erin@example.com")
 
 def test_replica_with_an_unsynced_cache_denies_requests_and_is_not_ready(story):
     request_and_approve_deletion(story)
-    assert story.main.review.ready() == ""
+    assert story.main.review.check_readiness() == ""
     story.main.state.unable = "namespaces are not synced yet."
     answer = story.delete()
     assert (answer.allowed, answer.reason, answer.code) == (False, Reason.UNABLE, 503)
     assert "namespaces are not synced yet." in answer.message
-    assert story.main.review.ready() == "namespaces are not synced yet."
+    assert story.main.review.check_readiness() == "namespaces are not synced yet."
 
 
 def test_nothing_is_allowed_when_the_live_read_fails(story):

@@ -61,15 +61,18 @@ class WebhookServices:
 
 
 def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> WebhookServices:
-    api, clock, state, log = adapters.api, adapters.clock, adapters.state, adapters.log
+    api = adapters.api
+    clock = adapters.clock
+    state = adapters.state
+    log = adapters.log
     dependencies = WebhookDependencies(
-        state,
-        adapters.live,
-        clock,
-        log,
-        adapters.metrics,
-        SchemaResourceParsers(),
-        adapters.requests,
+        state=state,
+        live=adapters.live,
+        clock=clock,
+        log=log,
+        metrics=adapters.metrics,
+        parsers=SchemaResourceParsers(),
+        rejections=adapters.requests,
     )
     rbac = RbacCache(adapters.watches)
     evaluator = ChangeEvaluator(
@@ -82,10 +85,10 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         ),
         partial(read_people, rbac),
     )
-    opening = ChangeRequestOpener(
+    opener = ChangeRequestOpener(
         adapters.requests,
         ttl=settings.request_ttl,
-        bounds=PendingRequestLimits(settings.max_open_requests),
+        limits=PendingRequestLimits(settings.max_open_requests),
         remember=settings.stale_after,
     )
     agent_rules = AgentRuleEvaluator(
@@ -108,21 +111,18 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     )
     extensions = tuple(extend(context) for extend in list_feature_hook_functions("webhook"))
     recorder = next((each.recorder for each in extensions if each.recorder), None)
-    return WebhookServices(
-        context=context,
-        review=AdmissionPipeline(
-            replace(dependencies, history=recorder), evaluator, opening, agent_rules
-        ),
-        labeller=Labeller(
-            api,
-            state,
-            namespace=settings.namespace,
-            secrets=not settings.history_secrets,
-            unlabelled_kinds=settings.unlabelled_kinds,
-            observe=attempts.log_write_unless_history_will,
-        ),
-        extensions=extensions,
+    review = AdmissionPipeline(
+        replace(dependencies, history=recorder), evaluator, opener, agent_rules
     )
+    labeller = Labeller(
+        api,
+        state,
+        namespace=settings.namespace,
+        secrets=not settings.history_secrets,
+        unlabelled_kinds=settings.unlabelled_kinds,
+        observe=attempts.log_write_unless_history_will,
+    )
+    return WebhookServices(context, review, labeller, extensions)
 
 
 def build_webhook_app(
@@ -130,7 +130,8 @@ def build_webhook_app(
     readiness_checks: Sequence[Callable[[], str]] = (),
     get_log_failure: Callable[[], str] = str,
 ) -> FastAPI:
-    metrics, extensions = services.context.metrics, services.extensions
+    metrics = services.context.metrics
+    extensions = services.extensions
     return create_app(
         # FastAPI tries the routes in this order, so the busiest come first.
         [
@@ -140,7 +141,7 @@ def build_webhook_app(
             build_heartbeat_router(get_log_failure),
         ],
         metrics,
-        readiness_checks=[services.review.ready, *readiness_checks],
+        readiness_checks=[services.review.check_readiness, *readiness_checks],
         secret_paths={
             route: path for each in extensions for route, path in each.secret_paths.items()
         },

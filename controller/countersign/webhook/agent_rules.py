@@ -40,7 +40,7 @@ from countersign.kube.errors import CannotDecideError
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
+from countersign.webhook.annotations import add_log_fields, annotate_answer, build_allow
 from countersign.webhook.deletion_triggers import find_triggered_deletion
 
 _UNREGISTERED_AGENT_DENIAL = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
@@ -58,23 +58,18 @@ class ApprovableAccess:
     snapshot: Snapshot
 
 
-def deny_by_rule_needing_no_lookup(
-    request: Request, cluster_state: Snapshot
-) -> AdmissionAnswer | None:
+def deny_by_rule_needing_no_lookup(request: Request, snapshot: Snapshot) -> AdmissionAnswer | None:
     """Return the denial from an agent rule that needs no data besides the request, or None."""
-    if identify_agent_from_user(request.user, cluster_state) is None:
+    if identify_agent_from_user(request.user, snapshot) is None:
         return None
-    row = next(
-        (
-            row
-            for row in RULES
-            if row.evaluator is None
-            and row.matches_request(request)
-            and _is_rule_enforced(row, cluster_state)
-        ),
-        None,
-    )
-    return _deny_or_warn(request, cluster_state, row, row.denial_message) if row else None
+    for rule in RULES:
+        if (
+            rule.evaluator is None
+            and rule.matches_request(request)
+            and _is_rule_enforced(rule, snapshot)
+        ):
+            return _deny_or_warn(request, snapshot, rule, rule.denial_message)
+    return None
 
 
 class AgentRuleEvaluator:
@@ -125,68 +120,62 @@ class AgentRuleEvaluator:
             ) from error
 
     async def _evaluate_matching_rules(
-        self, request: Request, rules: Sequence[AgentRule], cluster_state: Snapshot, timeout: float
+        self, request: Request, rules: Sequence[AgentRule], snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         # a newer operator may have compiled rules that this webhook version does not have
         if not rules:
             answer = denial.deny_unrecognized_request(
                 f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry. If it persists, tell your platform team."
             )
-            return add_audit_annotations_and_log_fields(
-                request, cluster_state, DenyVerdict(Reason.UNKNOWN), answer=answer
-            )
-        if not find_environments_with_cloud_account(request.namespace, cluster_state):
+            return annotate_answer(request, snapshot, DenyVerdict(Reason.UNKNOWN), answer)
+        if not find_environments_with_cloud_account(request.namespace, snapshot):
             rules = [row for row in rules if not row.cloud]
-        who = identify_agent_from_user(request.user, cluster_state)
+        who = identify_agent_from_user(request.user, snapshot)
         if who is None:
             return await self._evaluate_rule_for_non_agent(
-                request, next((row for row in rules if row.cloud), None), cluster_state, timeout
+                request, next((row for row in rules if row.cloud), None), snapshot, timeout
             )
-        if static_denial := deny_by_rule_needing_no_lookup(request, cluster_state):
+        if static_denial := deny_by_rule_needing_no_lookup(request, snapshot):
             return static_denial
         signable = None
         for row in rules:
-            match await self._evaluate_rule(row, request, who, cluster_state, timeout):
+            match await self._evaluate_rule(row, request, who, snapshot, timeout):
                 case str() as sentence:
-                    return _deny_or_warn(request, cluster_state, row, sentence)
+                    return _deny_or_warn(request, snapshot, row, sentence)
                 case AccessRequest() | Deletion() if not isinstance(
-                    cluster_state.directory.identify_user(request.user), Agent
+                    snapshot.directory.identify_user(request.user), Agent
                 ):
-                    return _deny_or_warn(request, cluster_state, row, _UNREGISTERED_AGENT_DENIAL)
+                    return _deny_or_warn(request, snapshot, row, _UNREGISTERED_AGENT_DENIAL)
                 case Deletion() if signable:  # This rule is the last one.
-                    return _deny_or_warn(request, cluster_state, row, _TWO_APPROVALS_DENIAL)
+                    return _deny_or_warn(request, snapshot, row, _TWO_APPROVALS_DENIAL)
                 case (AccessRequest() | Deletion()) as access:
                     # If several rules require approval, the last one is used. Rules about cloud
                     # access come last, since gaining a cloud role is more severe.
-                    signable = ApprovableAccess(row.name, access, cluster_state)
+                    signable = ApprovableAccess(row.name, access, snapshot)
                 case None:
                     continue
-        return signable or add_audit_annotations_and_log_fields(
-            request, cluster_state, AllowVerdict(Reason.NOT_GUARDED)
-        )
+        return signable or build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
 
     async def _evaluate_rule_for_non_agent(
-        self, request: Request, rule: AgentRule | None, cluster_state: Snapshot, timeout: float
+        self, request: Request, rule: AgentRule | None, snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         """Evaluate a request from somebody who is not an agent. People need approval from the
         environments that list the cloud account.
 
         Machines are allowed, since they only continue work that has already been admitted.
         """
-        who = cluster_state.directory.identify_user(request.user)
+        who = snapshot.directory.identify_user(request.user)
         if rule is None or rule.evaluator is None or not isinstance(who, Human):
-            return add_audit_annotations_and_log_fields(
-                request, cluster_state, AllowVerdict(Reason.NOT_GUARDED)
-            )
-        case = await self._gather_rule_inputs(rule, request, who, cluster_state, timeout)
+            return build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+        context = await self._gather_rule_inputs(rule, request, who, snapshot, timeout)
         # The pod may be created after this check, so assume any ServiceAccount.
-        account = "" if rule.reads and case.related_object is None else case.account
+        account = "" if rule.reads and context.related_object is None else context.account
         applicable = select_applicable_environments(
-            find_environments_with_cloud_account(request.namespace, cluster_state, account),
+            find_environments_with_cloud_account(request.namespace, snapshot, account),
             who,
             request.user,
         )
-        finding = rule.evaluator(case) if applicable.environments else None
+        finding = rule.evaluator(context) if applicable.environments else None
         if finding is None:
             verdict = AllowVerdict(
                 Reason.EXCEPTED if applicable.excepted else Reason.NOT_GUARDED, applicable.excepted
@@ -194,19 +183,19 @@ class AgentRuleEvaluator:
         elif all(each.mode is Mode.AUDIT for each in applicable.environments):
             verdict = AllowVerdict(Reason.AUDIT, applicable.environments)
         elif not isinstance(finding, str):
-            return ApprovableAccess(rule.name, finding, cluster_state)
-        elif is_break_glass_active(cluster_state, self._clock.now()):
+            return ApprovableAccess(rule.name, finding, snapshot)
+        elif is_break_glass_active(snapshot, self._clock.now()):
             verdict = AllowVerdict(Reason.GLASS_BROKEN, applicable.environments)
         else:
-            return _deny_or_warn(request, cluster_state, rule, finding)
-        return add_audit_annotations_and_log_fields(request, cluster_state, verdict)
+            return _deny_or_warn(request, snapshot, rule, finding)
+        return build_allow(request, snapshot, verdict)
 
     async def _gather_rule_inputs(
         self,
         rule: AgentRule,
         request: Request,
-        requester: Agent | Human,
-        cluster_state: Snapshot,
+        who: Agent | Human,
+        snapshot: Snapshot,
         timeout: float,
     ) -> RuleContext:
         read = (
@@ -216,8 +205,8 @@ class AgentRuleEvaluator:
         )
         return RuleContext(
             request,
-            requester,
-            cluster_state,
+            who,
+            snapshot,
             BASELINE_PRIVILEGED_ACCOUNTS,
             read,
             rule.account.evaluate(build_cel_variables_for_request(request, read))
@@ -231,10 +220,10 @@ class AgentRuleEvaluator:
         rule: AgentRule,
         request: Request,
         agent: Agent,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         timeout: float,
     ) -> Finding:
-        context = await self._gather_rule_inputs(rule, request, agent, cluster_state, timeout)
+        context = await self._gather_rule_inputs(rule, request, agent, snapshot, timeout)
         account = context.account
         if rule.lookup is RuleLookup.SUSPENSION:
             return rule.evaluate_request(
@@ -242,7 +231,7 @@ class AgentRuleEvaluator:
             )
         if rule.lookup is RuleLookup.TRIGGERED_DELETION:
             deletion = await find_triggered_deletion(
-                self._live, request, self._triggers, cluster_state, timeout
+                self._live, request, self._triggers, snapshot, timeout
             )
             return rule.evaluate_request(replace(context, triggered_deletion=deletion))
         if rule.lookup is RuleLookup.CONSUMERS:
@@ -257,14 +246,14 @@ class AgentRuleEvaluator:
             return rule.evaluate_request(context)
         context = replace(
             context,
-            privileged_accounts=await self._account_tracker.get_privileged_accounts(cluster_state),
+            privileged_accounts=await self._account_tracker.get_privileged_accounts(snapshot),
         )
         finding = rule.evaluate_request(context)
         if (
             isinstance(finding, str)
             or not account
             or identify_agent_from_user(
-                build_service_account_user(request.namespace, account), cluster_state
+                build_service_account_user(request.namespace, account), snapshot
             )
         ):
             return finding
@@ -278,7 +267,7 @@ class AgentRuleEvaluator:
         )
 
     async def _add_deployer_suspension_to_inputs(
-        self, rule_inputs: RuleContext, timeout: float
+        self, context: RuleContext, timeout: float
     ) -> RuleContext:
         async def has_history_entry(name: str) -> bool:
             entry = Target("", "v1", "configmaps", name, self._history_namespace)
@@ -288,74 +277,59 @@ class AgentRuleEvaluator:
                 return False
 
         return replace(
-            rule_inputs,
+            context,
             suspended_by_requester=await deployer_suspensions.was_sync_suspended_by_requester(
-                rule_inputs.request, has_history_entry
+                context.request, has_history_entry
             ),
         )
 
     async def _evaluate_rule_for_flux_source_users(
-        self, rule: AgentRule, rule_inputs: RuleContext, timeout: float
+        self, rule: AgentRule, context: RuleContext, timeout: float
     ) -> Finding:
-        request = rule_inputs.request
+        request = context.request
         source = parse_changed_source(request)
         consumers = await self._live.list_flux_consumers(source, timeout=timeout)
-        privileged_accounts = await self._account_tracker.get_privileged_accounts(
-            rule_inputs.snapshot
-        )
-        rule_inputs = replace(
-            rule_inputs, consumers=consumers, privileged_accounts=privileged_accounts
-        )
-        if isinstance(finding := rule.evaluate_request(rule_inputs), str):
+        privileged_accounts = await self._account_tracker.get_privileged_accounts(context.snapshot)
+        context = replace(context, consumers=consumers, privileged_accounts=privileged_accounts)
+        if isinstance(finding := rule.evaluate_request(context), str):
             return finding
         for namespace, name in sorted(
             {(each.reference.namespace, each.account) for each in consumers}
         ):
             if not identify_agent_from_user(
-                build_service_account_user(namespace, name), rule_inputs.snapshot
+                build_service_account_user(namespace, name), context.snapshot
             ):
                 privileged_accounts = await self._account_tracker.check_privilege_by_access_review(
                     privileged_accounts, namespace, name
                 )
-        return rule.evaluate_request(replace(rule_inputs, privileged_accounts=privileged_accounts))
+        return rule.evaluate_request(replace(context, privileged_accounts=privileged_accounts))
 
 
-def _is_rule_enforced(rule: AgentRule, cluster_state: Snapshot) -> bool:
+def _is_rule_enforced(rule: AgentRule, snapshot: Snapshot) -> bool:
     return rule.denies_in_audit or any(
-        each.mode is Mode.ENFORCE for each in cluster_state.environments.values()
+        each.mode is Mode.ENFORCE for each in snapshot.environments.values()
     )
 
 
 def _deny_or_warn(
-    request: Request, cluster_state: Snapshot, rule: AgentRule, message: str
+    request: Request, snapshot: Snapshot, rule: AgentRule, message: str
 ) -> AdmissionAnswer:
-    """Deny a request that violates an agent rule. While all environments are in Audit mode, most
-    rules only warn.
+    """Deny a request that violates an agent rule.
+
+    While all environments are in Audit mode, most rules only warn.
     """
-    if _is_rule_enforced(rule, cluster_state):
+    if _is_rule_enforced(rule, snapshot):
         within = "" if request.kind == NAMESPACES else request.namespace
         resource = request.resource + ("/token" if request.subresource == "token" else "")
         target = Target(request.group, request.version, resource, request.target_name, within)
-        case = denial.DenialContext(
-            cluster_state.directory.identify_user(request.user),
-            request.operation,
-            target,
-            cluster_state.cluster.name,
-        )
-        answer = add_audit_annotations_and_log_fields(
-            request,
-            cluster_state,
-            DenyVerdict(Reason.FORBIDDEN),
-            answer=denial.deny_forbidden(case, message),
-        )
+        who = snapshot.directory.identify_user(request.user)
+        context = denial.DenialContext(who, request.operation, target, snapshot.cluster.name)
+        answer = denial.deny_forbidden(context, message)
+        answer = annotate_answer(request, snapshot, DenyVerdict(Reason.FORBIDDEN), answer)
     else:
-        trying = tuple(cluster_state.environments.values())
-        answer = add_audit_annotations_and_log_fields(
-            request,
-            cluster_state,
-            AllowVerdict(Reason.AUDIT if trying else Reason.NOT_HELD, trying),
-            (message,),
-        )
+        environments = tuple(snapshot.environments.values())
+        reason = Reason.AUDIT if environments else Reason.NOT_HELD
+        answer = build_allow(request, snapshot, AllowVerdict(reason, environments), (message,))
     return add_rule_name_to_logs(answer, rule.name)
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Any
 
 from countersign.api.sentences import AUDITED
 from countersign.decision.identify import Actor, Agent
@@ -11,31 +12,28 @@ from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 
 
-def add_audit_annotations_and_log_fields(
-    request: Request,
-    cluster_state: Snapshot,
-    verdict: AllowVerdict | DenyVerdict,
-    warnings: tuple[str, ...] = (),
-    *,
-    answer: AdmissionAnswer | None = None,
+def build_allow(
+    request: Request, snapshot: Snapshot, verdict: AllowVerdict, warnings: tuple[str, ...] = ()
 ) -> AdmissionAnswer:
-    """Return the admission answer for a verdict, with the requester and the reasons in its audit
-    annotations and log fields.
+    """The annotated answer that allows a request."""
+    answer = AdmissionAnswer(allowed=True, reason=verdict.reason, warnings=warnings)
+    return annotate_answer(request, snapshot, verdict, answer)
 
-    Pass `answer` to supply the message of a denial.
-    """
-    who = cluster_state.directory.identify_user(request.user)
-    reason = answer.reason if answer else verdict.reason
-    answer = answer or AdmissionAnswer(allowed=isinstance(verdict, AllowVerdict), reason=reason)
+
+def annotate_answer(
+    request: Request,
+    snapshot: Snapshot,
+    verdict: AllowVerdict | DenyVerdict,
+    answer: AdmissionAnswer,
+) -> AdmissionAnswer:
+    """Add who asked and who approved, for the decision log and the API server's audit log."""
+    who = snapshot.directory.identify_user(request.user)
+    fields = _build_log_fields(who, verdict)
     return replace(
         answer,
-        warnings=(
-            *answer.warnings,
-            *warnings,
-            *_build_treated_as_agent_warning(who, answer, dry_run=request.dry_run),
-        ),
-        audit={**answer.audit, **_build_audit_annotations(who, verdict, reason)},
-        log_fields={**answer.log_fields, **_build_decision_log_fields(who, verdict)},
+        warnings=(*answer.warnings, *_build_agent_warning(who, answer, dry_run=request.dry_run)),
+        audit={**answer.audit, **_build_audit_annotations(fields, verdict, answer.reason)},
+        log_fields={**answer.log_fields, **fields},
     )
 
 
@@ -50,69 +48,48 @@ def add_log_fields(
     )
 
 
-def _build_treated_as_agent_warning(
-    requester: Actor, answer: AdmissionAnswer, *, dry_run: bool
-) -> tuple[str, ...]:
-    """Return a warning that tells the requester that it counts as an agent.
-
-    An allowed request gets no warning, since `--warnings-as-errors` would make it fail.
-
-    The exception is a dry run that Audit mode allows, because `doctor` needs the warning. A request
-    with a pending change request gets none either, so that the change request's name is in
-    kubectl's first line.
-    """
-    would = answer.reason is Reason.AUDIT and dry_run
-    if (
-        not isinstance(requester, Agent)
-        or (answer.allowed and not would)
-        or answer.reason is Reason.PENDING
-    ):
+def _build_agent_warning(who: Actor, answer: AdmissionAnswer, *, dry_run: bool) -> tuple[str, ...]:
+    """A warning that tells the requester that it counts as an agent."""
+    if not isinstance(who, Agent):
         return ()
-    audit_note = f" ({AUDITED}: an environment is in Audit mode)" if would else ""
+    # The change request's name must be in kubectl's first line.
+    if answer.reason is Reason.PENDING:
+        return ()
+    note = ""
+    if answer.reason is Reason.AUDIT and dry_run:  # `doctor` needs this warning
+        note = f" ({AUDITED}: an environment is in Audit mode)"
+    elif answer.allowed:  # `--warnings-as-errors` would make the request fail
+        return ()
     return (
-        f"countersign: recognised as agent {', '.join(requester.identities)}, run by {', '.join(requester.sponsors)}{audit_note}",
+        f"countersign: recognised as agent {', '.join(who.identities)}, run by {', '.join(who.sponsors)}{note}",
     )
+
+
+def _build_log_fields(who: Actor, verdict: AllowVerdict | DenyVerdict) -> dict[str, Any]:
+    """The fields that trace a request from the agent through its sponsors to the reviewers."""
+    votes = verdict.state.tally.approvals_and_self_confirmation if verdict.state else ()
+    return {
+        "kind": type(who).__name__,
+        "agents": list(who.identities) if isinstance(who, Agent) else [],
+        "sponsors": list(who.sponsors) if isinstance(who, Agent) else [],
+        "reviewers": [vote.reviewer for vote in votes],
+        "environments": sorted(environment.meta.name for environment in verdict.environments),
+        "changeRequest": verdict.change_request.meta.name if verdict.change_request else "",
+        "approvals": [vote.approval for vote in votes],
+    }
 
 
 def _build_audit_annotations(
-    requester: Actor, verdict: AllowVerdict | DenyVerdict, reason: Reason
+    log_fields: Mapping[str, Any], verdict: AllowVerdict | DenyVerdict, reason: Reason
 ) -> dict[str, str]:
-    pairs = {
+    """The log's fields as text. Empty ones are left out."""
+    annotations = {
         "decision": "allow" if isinstance(verdict, AllowVerdict) else "refuse",
         "reason": reason.value,
-        "agents": ",".join(requester.identities) if isinstance(requester, Agent) else "",
-        "sponsors": ",".join(requester.sponsors) if isinstance(requester, Agent) else "",
-        "environments": ",".join(
-            sorted(environment.meta.name for environment in verdict.environments)
-        ),
-        "change-request": verdict.change_request.meta.name if verdict.change_request else "",
-        "reviewers": ",".join(_list_approvers(verdict)),
+        "agents": ",".join(log_fields["agents"]),
+        "sponsors": ",".join(log_fields["sponsors"]),
+        "environments": ",".join(log_fields["environments"]),
+        "change-request": log_fields["changeRequest"],
+        "reviewers": ",".join(log_fields["reviewers"]),
     }
-    return {key: value for key, value in pairs.items() if value}
-
-
-def _build_decision_log_fields(
-    requester: Actor, verdict: AllowVerdict | DenyVerdict
-) -> dict[str, object]:
-    """Return the fields that let the decision log trace a request from the agent through its pod,
-    ServiceAccount and sponsor to the reviewers.
-    """
-    return {
-        "kind": type(requester).__name__,
-        "agents": list(requester.identities) if isinstance(requester, Agent) else [],
-        "sponsors": list(requester.sponsors) if isinstance(requester, Agent) else [],
-        "reviewers": _list_approvers(verdict),
-        "environments": sorted(environment.meta.name for environment in verdict.environments),
-        "changeRequest": verdict.change_request.meta.name if verdict.change_request else "",
-        "approvals": [vote.approval for vote in verdict.state.tally.approvals_and_self_confirmation]
-        if verdict.state
-        else [],
-    }
-
-
-def _list_approvers(verdict: AllowVerdict | DenyVerdict) -> list[str]:
-    return (
-        [vote.reviewer for vote in verdict.state.tally.approvals_and_self_confirmation]
-        if verdict.state
-        else []
-    )
+    return {key: value for key, value in annotations.items() if value}

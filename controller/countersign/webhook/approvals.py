@@ -8,15 +8,14 @@ from countersign.api.types import Approval, ChangeRequest
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.new_approval import validate_new_approval
-from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.scale_to_zero import check_target_unchanged
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.decision.votes import ApprovalRefused, compute_rejection_digest
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields, add_log_fields
-from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
+from countersign.webhook.admission import Admission
+from countersign.webhook.annotations import add_log_fields, annotate_answer, build_allow
 
 _log: Final = logging.getLogger(__name__)
 
@@ -39,84 +38,64 @@ class RecentApprovals:
         now = self._clock.monotonic()
         self._approved_at = {
             name: at for name, at in self._approved_at.items() if now - at < _RECENT_SECONDS
-        } | {request_name: now}
-
-    def __contains__(self, request: str) -> bool:
-        return (
-            self._clock.monotonic() - self._approved_at.get(request, float("-inf"))
-            < _RECENT_SECONDS
-        )
-
-
-class ApprovalValidator:
-    def __init__(
-        self, dependencies: WebhookDependencies, recent_approvals: RecentApprovals
-    ) -> None:
-        self._dependencies = dependencies
-        self._recent_approvals = recent_approvals
-
-    async def validate_approval(
-        self, request: Request, approval: Approval, deadline: float
-    ) -> AdmissionAnswer:
-        asked = LiveReadQuery(requests=(approval.change_request,))
-        live_read = await self._dependencies.live.read_live(
-            asked, timeout=self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        )
-        change_request = live_read.snapshot.requests.get(approval.change_request)
-        log_fields: dict[str, object] = {
-            "changeRequest": approval.change_request,
-            "verdict": approval.verdict.value,
         }
-        try:
-            vote = validate_new_approval(
-                approval,
-                change_request,
-                request.user,
-                live_read.snapshot,
-                self._dependencies.clock.now(),
-            )
-            if change_request is not None and approval.verdict is not ReviewerVerdict.REJECT:
-                await self._check_target_unchanged(change_request, deadline)
-        except ApprovalRefused as refused:
-            answer = denial.deny_invalid_resource((str(refused),), refused.fault, refused.signature)
-            answer = add_audit_annotations_and_log_fields(
-                request, live_read.snapshot, DenyVerdict(Reason.INVALID), answer=answer
-            )
-            return add_log_fields(
-                answer, {**log_fields, "fault": refused.fault.value}, {"fault": refused.fault.value}
-            )
-        if approval.verdict is ReviewerVerdict.REJECT and not request.dry_run:
-            await self._note_verified_rejection(approval, deadline)
-        self._recent_approvals.add(approval.change_request)
-        answer = add_audit_annotations_and_log_fields(
-            request, live_read.snapshot, AllowVerdict(Reason.ACCEPTED)
-        )
-        return add_log_fields(
-            answer, {**log_fields, "reviewers": [vote.reviewer]}, {"reviewer": vote.reviewer}
-        )
+        self._approved_at[request_name] = now
 
-    async def _note_verified_rejection(self, rejection: Approval, deadline: float) -> None:
-        """Keeps the rejection valid if its key is removed before the operator has counted it. A
-        failure does not stop the rejection.
-        """
-        try:
-            await self._dependencies.rejections.note_rejection(
-                rejection.change_request,
-                compute_rejection_digest(rejection),
-                timeout=self._dependencies.compute_step_timeout(deadline, _NOTE_TIMEOUT),
-            )
-        except CannotDecideError as error:
-            _log.warning("a verified rejection was not noted: %s", error)
+    def __contains__(self, request_name: str) -> bool:
+        approved_at = self._approved_at.get(request_name, float("-inf"))
+        return self._clock.monotonic() - approved_at < _RECENT_SECONDS
 
-    async def _check_target_unchanged(self, change_request: ChangeRequest, deadline: float) -> None:
-        """Raises ApprovalRefused if the target has changed since its deletion was requested."""
-        try:
-            live = await self._dependencies.live.read_target(
-                change_request.target,
-                timeout=self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT),
-            )
-        except CannotDecideError:
-            # accept the Approval: the webhook checks again that the object is unchanged when it
-            # decides on the deletion
-            return
-        check_target_unchanged(change_request, live)
+
+async def validate_approval(
+    admission: Admission, approval: Approval, recent: RecentApprovals
+) -> AdmissionAnswer:
+    """Allow an Approval that is valid after a live read, and add its change request to `recent`."""
+    request = admission.request
+    name = approval.change_request
+    live_read = await admission.read_live(LiveReadQuery(requests=(name,)))
+    snapshot = live_read.snapshot
+    change_request = snapshot.requests.get(name)
+    is_rejection = approval.verdict is ReviewerVerdict.REJECT
+    log_fields: dict[str, object] = {"changeRequest": name, "verdict": approval.verdict.value}
+    now = admission.dependencies.clock.now()
+    try:
+        vote = validate_new_approval(approval, change_request, request.user, snapshot, now)
+        if change_request is not None and not is_rejection:
+            await _check_target_unchanged(admission, change_request)
+    except ApprovalRefused as error:
+        answer = denial.deny_invalid_resource((str(error),), error.fault, error.signature)
+        answer = annotate_answer(request, snapshot, DenyVerdict(Reason.INVALID), answer)
+        fault = error.fault.value
+        return add_log_fields(answer, {**log_fields, "fault": fault}, {"fault": fault})
+    if is_rejection and not request.dry_run:
+        await _note_verified_rejection(admission, approval)
+    recent.add(name)
+    answer = build_allow(request, snapshot, AllowVerdict(Reason.ACCEPTED))
+    log_fields["reviewers"] = [vote.reviewer]
+    return add_log_fields(answer, log_fields, {"reviewer": vote.reviewer})
+
+
+async def _note_verified_rejection(admission: Admission, rejection: Approval) -> None:
+    """Keeps the rejection valid if its key is removed before the operator has counted it.
+
+    A failure does not stop the rejection.
+    """
+    try:
+        await admission.dependencies.rejections.note_rejection(
+            rejection.change_request,
+            compute_rejection_digest(rejection),
+            timeout=admission.compute_timeout(_NOTE_TIMEOUT),
+        )
+    except CannotDecideError as error:
+        _log.warning("a verified rejection was not noted: %s", error)
+
+
+async def _check_target_unchanged(admission: Admission, change_request: ChangeRequest) -> None:
+    """Raises ApprovalRefused if the target has changed since its deletion was requested."""
+    try:
+        live = await admission.read_target(change_request.target)
+    except CannotDecideError:
+        # accept the Approval: the webhook checks again that the object is unchanged when it
+        # decides on the deletion
+        return
+    check_target_unchanged(change_request, live)

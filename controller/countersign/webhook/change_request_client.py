@@ -16,8 +16,10 @@ _SCHEMA_ERROR_MARKER = " is invalid: "
 
 
 class ApiChangeRequestStore:
-    """Implements `ChangeRequestStore` with the Kubernetes API. `position` returns the current
-    position of the decision log (decision_log/witnesses.py).
+    """Implements `ChangeRequestStore` with the Kubernetes API.
+
+    `position` returns the current position of the decision log. Each new change request stores it,
+    as a witness (decision_log/witnesses.py).
     """
 
     def __init__(self, api: Api, position: Callable[[], str]) -> None:
@@ -54,8 +56,9 @@ class ApiChangeRequestStore:
             raise CannotDecideError(f"{name} could not be annotated ({error}).") from error
 
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
-        """Return the change request, or None if it does not exist or cannot be parsed, in which
-        case Countersign did not write it. Raises CannotDecideError.
+        """Return the change request, or None. Raises CannotDecideError.
+
+        One that cannot be parsed counts as missing, since Countersign did not write it.
         """
         try:
             return parse_change_request(await self._api.get(f"{_PATH}/{name}", timeout=timeout))

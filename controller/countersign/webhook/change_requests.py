@@ -1,7 +1,8 @@
 """Creates the change request for a denied change.
 
 Several replicas may try at once, but each act gets only one change request per round
-(docs/rules.md, Rounds).
+(docs/rules.md, Rounds). No lock is needed: the name is derived from the act and the round, so the
+API server accepts the first attempt, and the others read what it created.
 """
 
 import asyncio
@@ -18,12 +19,13 @@ from countersign.api.types import (
 )
 from countersign.cache.views import LiveReader
 from countersign.decision.decide import DecisionFacts, get_change_operation
-from countersign.decision.identify import Agent, Human, Machine
+from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import (
     PendingRequestLimits,
     ReachedLimit,
     find_reached_pending_request_limit,
 )
+from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import NeedsChangeRequest, Unapproved
 from countersign.decision.votes import uses_unregistered_human_username
 from countersign.kube.document import get_string, get_uid
@@ -51,9 +53,8 @@ class ChangeRequestStore(RejectionNotes, Protocol):
 # the maximum number of change requests' targets that are read concurrently
 _MAX_TARGET_READS: Final = 20
 
-_TARGET_READ_INTERVAL: Final = timedelta(
-    seconds=15
-)  # the shortest time between two reads of the same target
+# the shortest time between two reads of the same target
+_TARGET_READ_INTERVAL: Final = timedelta(seconds=15)
 
 _NEVER: Final = datetime.min.replace(tzinfo=UTC)
 
@@ -67,108 +68,97 @@ class OpenedRequest:
 
 
 class ChangeRequestOpener:
-    """Opens change requests within the limits. `remember` is the longest time that a new one may
-    take to appear in the watch cache.
+    """Opens change requests within the limits on pending ones.
 
-    Until then, this object tracks it itself.
+    A new change request counts towards the limits before it appears in the cache. So this object
+    tracks it until then, at most for the time `remember`.
     """
 
     def __init__(
         self,
-        requests: ChangeRequestStore,
+        store: ChangeRequestStore,
         *,
         ttl: timedelta,
-        bounds: PendingRequestLimits,
+        limits: PendingRequestLimits,
         remember: timedelta,
     ) -> None:
-        self._requests = requests
+        self._store = store
         self._ttl = ttl
-        self._bounds = bounds
+        self._limits = limits
         self._remember = remember
-        # Recently opened change requests, including those that are still being written. The key is
-        # the digest of the requested change, and a counter of how often it was requested.
+        # Recently opened change requests, including those that are still being written, with the
+        # time of their opening. The key is the act's digest and the round.
         self._recent: dict[tuple[str, int], tuple[datetime, ChangeRequest]] = {}
         self._last_read_at: dict[str, datetime] = {}  # when each target was last read, by UID
         self._deleted_uids: set[str] = set()  # UIDs of deleted targets; a UID is never reused
 
-    def find_exceeded_change_request_limit(
-        self, decision_inputs: DecisionFacts, verdict: NeedsChangeRequest
+    def find_reached_limit(
+        self, facts: DecisionFacts, verdict: NeedsChangeRequest
     ) -> ReachedLimit | None:
-        """Return the limit that one more ChangeRequest would exceed.
-
-        Return None if there is none, or if another replica has already opened this change request.
-        """
-        self._prune_recent_requests(decision_inputs)
-        own = decision_inputs.act.digest, verdict.next_round
-        if _is_change_request_cached(own, decision_inputs):
+        """Return the limit that one more change request would exceed, if any."""
+        self._prune_recent_requests(facts)
+        own_key = (facts.act.digest, verdict.next_round)
+        if _is_round_cached(own_key, facts.snapshot):
             # Another replica has opened this change request meanwhile, so the number of pending
             # requests does not grow.
             return None
-        unseen = [request for key, (_, request) in self._recent.items() if key != own]
+        uncached = [request for key, (_, request) in self._recent.items() if key != own_key]
         return find_reached_pending_request_limit(
-            _convert_actor_to_requester(decision_inputs.who),
-            self._bounds,
-            decision_inputs.snapshot,
-            unseen,
-            decision_inputs.now,
+            _build_requester(facts.who),
+            self._limits,
+            facts.snapshot,
+            uncached,
+            facts.now,
             deleted_uids=self._deleted_uids,
         )
 
-    async def recheck_limit_without_deleted_targets(
-        self,
-        exceeded_limit: ReachedLimit,
-        decision_inputs: DecisionFacts,
-        verdict: NeedsChangeRequest,
-        live_reader: LiveReader,
-        *,
-        timeout: float,
-    ) -> ReachedLimit | None:
-        """Check the limit again without counting change requests whose targets were deleted, since
-        nobody has to review those.
+    async def note_deleted_targets(
+        self, limit: ReachedLimit, facts: DecisionFacts, live: LiveReader, *, timeout: float
+    ) -> None:
+        """Find out which of the change requests that fill a limit are for deleted targets.
+
+        Nobody has to review those, so `find_reached_limit` no longer counts them.
         """
-        known = {request.target.uid for request in decision_inputs.snapshot.requests.values()}
+        known = {request.target.uid for request in facts.snapshot.requests.values()}
         self._last_read_at = {uid: at for uid, at in self._last_read_at.items() if uid in known}
         self._deleted_uids &= known
-        last = {
-            request.target: self._last_read_at.get(request.target.uid, _NEVER)
-            for request in exceeded_limit.waiting
-            if request.target.uid
-        }
-        due = sorted(
-            (
-                target
-                for target, at in last.items()
-                if abs(decision_inputs.now - at) >= _TARGET_READ_INTERVAL
-            ),
-            key=last.__getitem__,
-        )[:_MAX_TARGET_READS]
+        due = self._select_targets_to_read(limit, facts.now)
         # Mark the targets as read first, so that concurrent admission requests do not read the
         # same targets.
-        self._last_read_at |= dict.fromkeys((target.uid for target in due), decision_inputs.now)
-        gone = await asyncio.gather(
-            *(_is_target_deleted(target, live_reader, timeout) for target in due)
-        )
+        self._last_read_at |= {target.uid: facts.now for target in due}
+        gone = await asyncio.gather(*(_is_target_deleted(target, live, timeout) for target in due))
         self._deleted_uids |= {
             target.uid for target, is_gone in zip(due, gone, strict=True) if is_gone
         }
-        return self.find_exceeded_change_request_limit(decision_inputs, verdict)
 
-    async def find_request_opened_by_other_replica(
-        self, decision_inputs: DecisionFacts, verdict: NeedsChangeRequest, *, timeout: float
+    def _select_targets_to_read(self, limit: ReachedLimit, now: datetime) -> list[Target]:
+        """The targets that have not been read for the longest time."""
+        read_at = {
+            request.target: self._last_read_at.get(request.target.uid, _NEVER)
+            for request in limit.waiting
+            if request.target.uid
+        }
+        due = [target for target, at in read_at.items() if abs(now - at) >= _TARGET_READ_INTERVAL]
+        due.sort(key=lambda target: read_at[target])
+        return due[:_MAX_TARGET_READS]
+
+    async def read_existing_request(
+        self, facts: DecisionFacts, verdict: NeedsChangeRequest, *, timeout: float
     ) -> ChangeRequest | None:
-        """Return the change request for the verdict's next round, if another replica has opened it
-        and it is not in the cache yet. Raises CannotDecideError.
+        """Read the next round's change request, which another replica may have just opened.
+
+        Raises CannotDecideError.
         """
-        draft = draft_change_request(decision_inputs, verdict, Losses(), self._ttl)
+        draft = draft_change_request(facts, verdict, Losses(), self._ttl)
         for name in list_request_names(draft):
-            existing = await self._requests.get(name, timeout=timeout)
-            if existing is None or _is_same_change_and_attempt(existing, draft):
+            existing = await self._store.get(name, timeout=timeout)
+            if existing is None or _is_same_round(existing, draft):
                 return existing
         return None
 
-    async def open_new_change_request(
+    async def open_request(
         self,
-        decision_inputs: DecisionFacts,
+        facts: DecisionFacts,
         verdict: NeedsChangeRequest,
         losses: Losses,
         *,
@@ -177,40 +167,38 @@ class ChangeRequestOpener:
         """Create the change request for the verdict's next round. Raises CannotDecideError."""
         # Check the limit on pending change requests again just before writing, since others may
         # have been opened meanwhile.
-        if full := self.find_exceeded_change_request_limit(decision_inputs, verdict):
-            return full
-        draft = draft_change_request(decision_inputs, verdict, losses, self._ttl)
-        key, ours = (
-            (decision_inputs.act.digest, draft.round),
-            (decision_inputs.now, draft),
-        )
+        if limit := self.find_reached_limit(facts, verdict):
+            return limit
+        draft = draft_change_request(facts, verdict, losses, self._ttl)
+        key = (facts.act.digest, draft.round)
+        ours = (facts.now, draft)
         self._recent.setdefault(key, ours)
         try:
             opened = await self._create_request_with_unused_name(draft, timeout)
         # BaseException includes cancellation at the deadline: a change request that was not written
         # must not count towards the limit on pending requests.
         except BaseException:
-            # Remove only the cache entry that this call added. Any other is from a concurrent
+            # Remove only the entry that this call added. Any other is from a concurrent
             # admission request that is writing the same change request, or has written it.
             if self._recent.get(key) is ours:
                 self._recent.pop(key)
             raise
-        self._recent[key] = (decision_inputs.now, opened.request)
+        self._recent[key] = (facts.now, opened.request)
         return opened
 
     async def _create_request_with_unused_name(
-        self, draft_request: ChangeRequest, timeout: float
+        self, draft: ChangeRequest, timeout: float
     ) -> OpenedRequest:
-        for name in list_request_names(draft_request):
-            named = replace(draft_request, meta=Meta(name=name))
-            if await self._requests.create(named, timeout=timeout):
+        for name in list_request_names(draft):
+            named = replace(draft, meta=Meta(name=name))
+            if await self._store.create(named, timeout=timeout):
                 return OpenedRequest(named, created=True)
-            existing = await self._requests.get(name, timeout=timeout)
-            if existing is not None and _is_same_change_and_attempt(existing, draft_request):
+            existing = await self._store.get(name, timeout=timeout)
+            if existing is not None and _is_same_round(existing, draft):
                 return OpenedRequest(existing, created=False)
         raise CannotDecideError("All possible names for the change request are in use.")
 
-    def _prune_recent_requests(self, decision_inputs: DecisionFacts) -> None:
+    def _prune_recent_requests(self, facts: DecisionFacts) -> None:
         """Stop tracking change requests that are now in the cache, or are too old.
 
         Also drop those with a time in the future, which means that the clock was set back.
@@ -218,97 +206,92 @@ class ChangeRequestOpener:
         self._recent = {
             key: (at, request)
             for key, (at, request) in self._recent.items()
-            if timedelta() <= decision_inputs.now - at <= self._remember
-            and not _is_change_request_cached(key, decision_inputs)
+            if timedelta() <= facts.now - at <= self._remember
+            and not _is_round_cached(key, facts.snapshot)
         }
 
 
-def _is_change_request_cached(
-    digest_and_attempt: tuple[str, int], decision_inputs: DecisionFacts
-) -> bool:
-    """Whether the cache has the change request for this act and round."""
-    act, number = digest_and_attempt
-    return any(each.round == number for each in decision_inputs.snapshot.rounds.get(act, ()))
+def _is_round_cached(key: tuple[str, int], snapshot: Snapshot) -> bool:
+    """Whether the cache has the change request for this act's digest and round."""
+    digest, number = key
+    return any(each.round == number for each in snapshot.rounds.get(digest, ()))
 
 
-async def _is_target_deleted(target: Target, live_reader: LiveReader, timeout: float) -> bool:
+async def _is_target_deleted(target: Target, live: LiveReader, timeout: float) -> bool:
     """Whether the target no longer exists, or is being deleted."""
     try:
-        found = await live_reader.read_target(target, timeout=timeout)
+        found = await live.read_target(target, timeout=timeout)
     except CannotDecideError:
         return False
     return get_uid(found) != target.uid or bool(get_string(found, "metadata", "deletionTimestamp"))
 
 
-def _is_same_change_and_attempt(
-    existing_request: ChangeRequest, draft_request: ChangeRequest
-) -> bool:
-    return (
-        compute_act_digest(existing_request) == compute_act_digest(draft_request)
-        and existing_request.round == draft_request.round
-    )
+def _is_same_round(existing: ChangeRequest, draft: ChangeRequest) -> bool:
+    is_same_act = compute_act_digest(existing) == compute_act_digest(draft)
+    return is_same_act and existing.round == draft.round
 
 
 def draft_change_request(
-    decision_inputs: DecisionFacts, verdict: NeedsChangeRequest, losses: Losses, ttl: timedelta
+    facts: DecisionFacts, verdict: NeedsChangeRequest, losses: Losses, ttl: timedelta
 ) -> ChangeRequest:
     """Build the change request for the verdict's next round, without a name.
 
     Its statement is rendered from all the other fields.
     """
-    who, change = decision_inputs.who, decision_inputs.act.change
-    losses = Losses() if decision_inputs.scale_to_zero else losses
+    if facts.scale_to_zero:
+        losses = Losses()
+    change = facts.act.change
     if not change.lines:
         change = replace(change, lines=format_owned_object_lines(losses.claims, losses.workloads))
     draft = ChangeRequest(
         meta=Meta(name=""),
-        cluster=decision_inputs.snapshot.cluster,
-        operation=get_change_operation(decision_inputs.change),
-        target=decision_inputs.change.target,
+        cluster=facts.snapshot.cluster,
+        operation=get_change_operation(facts.change),
+        target=facts.change.target,
         change=change,
         losses=losses,
-        requester=_convert_actor_to_requester(who),
+        requester=_build_requester(facts.who),
         environments=tuple(sorted(environment.meta.name for environment in verdict.environments)),
-        required=count_required_approvals(decision_inputs, verdict),
+        required=count_required_approvals(facts, verdict),
         round=verdict.next_round,
-        expires_at=(decision_inputs.now + ttl).replace(microsecond=0),
-        sponsor_usernames=_resolve_sponsor_usernames(decision_inputs),
+        expires_at=(facts.now + ttl).replace(microsecond=0),
+        sponsor_usernames=_resolve_sponsor_usernames(facts),
     )
     return replace(draft, statement=render_text_to_sign(draft))
 
 
-def count_required_approvals(decision_inputs: DecisionFacts, verdict: Unapproved) -> int:
-    """Return the most approvals that any environment requires, plus one if the requester is a
+def count_required_approvals(facts: DecisionFacts, verdict: Unapproved) -> int:
+    """The most approvals that any environment requires.
+
+    One more is required if a reviewer could be behind the request without our knowing: for a
     machine, an unregistered human, or an agent under such a human's username (invariant 3).
     """
     most = max((environment.approvals.required for environment in verdict.environments), default=1)
-    match decision_inputs.who:
+    match facts.who:
         case Human(reviewer="") | Machine():
             return most + 1
         case Human() | Agent():
-            return most + uses_unregistered_human_username(
-                _convert_actor_to_requester(decision_inputs.who), decision_inputs.snapshot
-            )
+            if uses_unregistered_human_username(_build_requester(facts.who), facts.snapshot):
+                return most + 1
+            return most
 
 
-def _resolve_sponsor_usernames(decision_inputs: DecisionFacts) -> tuple[str, ...]:
-    """Return the sponsors' usernames. An AgentIdentity names each sponsor either by username or by
-    the name of their Reviewer.
-    """
-    people, sponsors = (
-        decision_inputs.snapshot.reviewers,
-        decision_inputs.who.sponsors if isinstance(decision_inputs.who, Agent) else (),
-    )
-    return tuple(
-        login
-        for name in sponsors
-        for login in (people[name].usernames if name in people else (name,))
-    )
+def _resolve_sponsor_usernames(facts: DecisionFacts) -> tuple[str, ...]:
+    """An AgentIdentity names each sponsor by username, or by the name of their Reviewer."""
+    if not isinstance(facts.who, Agent):
+        return ()
+    usernames: list[str] = []
+    for sponsor in facts.who.sponsors:
+        if reviewer := facts.snapshot.reviewers.get(sponsor):
+            usernames += reviewer.usernames
+        else:
+            usernames.append(sponsor)
+    return tuple(usernames)
 
 
-def _convert_actor_to_requester(actor: Agent | Human | Machine) -> Requester:
-    match actor:
-        case Agent(username=username, key=key, identities=identities, sponsors=sponsors):
-            return Requester(username, key, identities, sponsors)
-        case Human(username=username) | Machine(username=username):
-            return Requester(username, actor.key)
+def _build_requester(who: Actor) -> Requester:
+    match who:
+        case Agent():
+            return Requester(who.username, who.key, who.identities, who.sponsors)
+        case Human() | Machine():
+            return Requester(who.username, who.key)

@@ -1,18 +1,17 @@
-"""Builds the answer to a denied request, and opens its change request (step 4 of
-webhook/review.py).
-"""
+"""Answers a denied request, and opens its change request (step 4 of webhook/review.py)."""
 
 import asyncio
 import logging
 from dataclasses import replace
 from typing import assert_never
 
-from countersign.api.types import ChangeRequest
-from countersign.cache.views import LiveReadQuery
+from countersign.api.protected_kinds import KINDS, NAMESPACES
+from countersign.api.types import ChangeRequest, Losses
 from countersign.decision import denial
 from countersign.decision.advice import build_advice
+from countersign.decision.classify import Deletion
 from countersign.decision.confirmation import find_confirmer
-from countersign.decision.decide import DecisionFacts, is_dry_run_allowed
+from countersign.decision.decide import DecisionFacts, get_change_operation, is_dry_run_allowed
 from countersign.decision.earlier_signatures import explain_how_previous_request_ended
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
@@ -29,34 +28,26 @@ from countersign.decision.verdict import (
     Rejected,
     Unapproved,
 )
+from countersign.kube.document import get_uid
 from countersign.kube.errors import CannotDecideError
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields
+from countersign.webhook.admission import API_CALL_TIMEOUT, Admission
+from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.change_requests import ChangeRequestOpener, count_required_approvals
-from countersign.webhook.dependencies import WebhookDependencies
-from countersign.webhook.evaluate import Evaluation, list_objects_to_read_uncached
-from countersign.webhook.live_decision import (
-    API_CALL_SECONDS,
-    count_lost_volumes_and_load_balancers,
-    does_target_object_exist,
-)
+from countersign.webhook.evaluate import Evaluation
 from countersign.webhook.scale_down import deny_if_scale_to_zero_deletes_pvcs
 
 _log = logging.getLogger(__name__)
 
 
-async def build_deny_response(
-    dependencies: WebhookDependencies,
-    opener: ChangeRequestOpener,
-    request: Request,
-    evaluation: Evaluation,
-    verdict: Denial,
-    deadline: float,
-) -> AdmissionAnswer | LiveReadQuery:
-    """If another replica opened the change request first, this returns the query for one more live
-    read instead of an answer. Raises CannotDecideError.
+async def answer_denial(
+    admission: Admission, opener: ChangeRequestOpener, facts: DecisionFacts, verdict: Denial
+) -> AdmissionAnswer | ChangeRequest:
+    """The answer for each kind of denial. Raises CannotDecideError.
+
+    If somebody else has just opened the change request, this returns it instead of an answer, and
+    the caller has to decide again.
     """
-    facts = evaluation.facts
-    context = gather_denial_message_inputs(request, facts)
+    context = build_denial_context(admission.request, facts)
     match verdict:
         case Forbidden():
             answer = denial.deny_forbidden(context, verdict.sentence)
@@ -67,167 +58,154 @@ async def build_deny_response(
                 context, verdict.change_request, verdict.state.why, verdict.until
             )
         case AwaitingApproval() | NeedsChangeRequest():
-            return await _ask_for_approval(
-                dependencies, opener, request, evaluation, verdict, deadline
-            )
+            return await _ask_for_approval(admission, opener, facts, verdict)
         case _:
             assert_never(verdict)
-    return add_audit_annotations_and_log_fields(request, facts.snapshot, verdict, answer=answer)
+    return annotate_answer(admission.request, facts.snapshot, verdict, answer)
 
 
 async def _ask_for_approval(
-    dependencies: WebhookDependencies,
-    opener: ChangeRequestOpener,
-    request: Request,
-    evaluation: Evaluation,
-    verdict: Unapproved,
-    deadline: float,
-) -> AdmissionAnswer | LiveReadQuery:
-    if response := await deny_if_scale_to_zero_deletes_pvcs(
-        dependencies, request, evaluation, deadline
-    ):
-        return response
-    if request.dry_run:
-        return _answer_dry_run(request, evaluation.facts, verdict)
+    admission: Admission, opener: ChangeRequestOpener, facts: DecisionFacts, verdict: Unapproved
+) -> AdmissionAnswer | ChangeRequest:
+    if answer := await deny_if_scale_to_zero_deletes_pvcs(admission, facts):
+        return answer
+    if admission.request.dry_run:
+        return _answer_dry_run(admission.request, facts, verdict)
     if isinstance(verdict, AwaitingApproval):
-        return _deny_as_awaiting_approval(request, evaluation.facts, verdict)
-    return await _open_change_request(dependencies, opener, request, evaluation, verdict, deadline)
+        return _deny_as_awaiting_approval(admission.request, facts, verdict)
+    return await _open_change_request(admission, opener, facts, verdict)
 
 
-def _answer_dry_run(
-    request: Request, decision_inputs: DecisionFacts, verdict: Unapproved
-) -> AdmissionAnswer:
+def _answer_dry_run(request: Request, facts: DecisionFacts, verdict: Unapproved) -> AdmissionAnswer:
     """A dry run opens no change request. Where it is allowed, the denial becomes a warning."""
     name = verdict.change_request.meta.name if isinstance(verdict, AwaitingApproval) else ""
     confirmer = find_confirmer(
-        decision_inputs.who,
-        decision_inputs.change.target,
-        verdict.environments,
-        decision_inputs.snapshot,
-        decision_inputs.now,
+        facts.who, facts.change.target, verdict.environments, facts.snapshot, facts.now
     )
-    response = denial.deny_dry_run(
-        gather_denial_message_inputs(request, decision_inputs),
-        count_required_approvals(decision_inputs, verdict),
-        name,
-        can_confirm=confirmer is not None,
-    )
-    if is_dry_run_allowed(decision_inputs):
+    context = build_denial_context(request, facts)
+    required = count_required_approvals(facts, verdict)
+    answer = denial.deny_dry_run(context, required, name, can_confirm=confirmer is not None)
+    if is_dry_run_allowed(facts):
         allow = AllowVerdict(Reason.DRY_RUN, verdict.environments, verdict.change_request)
-        return add_audit_annotations_and_log_fields(
-            request, decision_inputs.snapshot, allow, (f"countersign: {response.message}",)
-        )
-    return add_audit_annotations_and_log_fields(
-        request, decision_inputs.snapshot, verdict, answer=response
-    )
+        return build_allow(request, facts.snapshot, allow, (f"countersign: {answer.message}",))
+    return annotate_answer(request, facts.snapshot, verdict, answer)
 
 
 def _deny_as_awaiting_approval(
-    request: Request, decision_inputs: DecisionFacts, verdict: AwaitingApproval
+    request: Request, facts: DecisionFacts, verdict: AwaitingApproval
 ) -> AdmissionAnswer:
     change_request = verdict.change_request
-    response = denial.deny_pending_approval(
-        gather_denial_message_inputs(request, decision_inputs),
-        change_request,
-        verdict.state,
-        explain_how_previous_request_ended(change_request, decision_inputs),
-        build_advice(request, change_request, decision_inputs),
-    )
-    return add_audit_annotations_and_log_fields(
-        request, decision_inputs.snapshot, verdict, answer=response
-    )
+    context = build_denial_context(request, facts)
+    previous = explain_how_previous_request_ended(change_request, facts)
+    advice = build_advice(request, change_request, facts)
+    answer = denial.deny_pending_approval(context, change_request, verdict.state, previous, advice)
+    return annotate_answer(request, facts.snapshot, verdict, answer)
 
 
 async def _open_change_request(
-    dependencies: WebhookDependencies,
+    admission: Admission,
     opener: ChangeRequestOpener,
-    request: Request,
-    evaluation: Evaluation,
+    facts: DecisionFacts,
     verdict: NeedsChangeRequest,
-    deadline: float,
-) -> AdmissionAnswer | LiveReadQuery:
-    facts, context = evaluation.facts, gather_denial_message_inputs(request, evaluation.facts)
+) -> AdmissionAnswer | ChangeRequest:
+    request = admission.request
+    context = build_denial_context(request, facts)
 
-    def get_timeout() -> float:
-        return dependencies.compute_step_timeout(deadline, API_CALL_SECONDS)
+    def deny(answer: AdmissionAnswer) -> AdmissionAnswer:
+        return annotate_answer(request, facts.snapshot, verdict, answer)
 
-    def deny(response: AdmissionAnswer) -> AdmissionAnswer:
-        return add_audit_annotations_and_log_fields(
-            request, facts.snapshot, verdict, answer=response
+    # A limit does not apply if this change request exists already, or if enough of the pending ones
+    # are for targets that are gone. The cache may show neither.
+    if limit := opener.find_reached_limit(facts, verdict):
+        timeout = admission.compute_timeout(API_CALL_TIMEOUT)
+        if existing := await opener.read_existing_request(facts, verdict, timeout=timeout):
+            return existing
+        timeout = admission.compute_timeout(API_CALL_TIMEOUT)
+        await opener.note_deleted_targets(
+            limit, facts, admission.dependencies.live, timeout=timeout
         )
+        if limit := opener.find_reached_limit(facts, verdict):
+            return deny(denial.deny_too_many_open_change_requests(context, limit))
 
-    if limit := opener.find_exceeded_change_request_limit(facts, verdict):
-        existing = await opener.find_request_opened_by_other_replica(
-            facts, verdict, timeout=get_timeout()
-        )
-        if existing is not None:
-            return _add_change_request_to_live_read(evaluation, existing)
-        limit = await opener.recheck_limit_without_deleted_targets(
-            limit, facts, verdict, dependencies.live, timeout=get_timeout()
-        )
-    if limit:
-        return deny(denial.deny_too_many_open_change_requests(context, limit))
-    is_present, losses = await asyncio.gather(
-        does_target_object_exist(dependencies, evaluation, deadline),
-        count_lost_volumes_and_load_balancers(dependencies, evaluation, deadline),
+    exists, losses = await asyncio.gather(
+        _does_target_exist(admission, facts), count_losses(admission, facts)
     )
-    if not is_present:
+    if not exists:
         return deny(denial.deny_missing_target(context))
-    opened = await opener.open_new_change_request(facts, verdict, losses, timeout=get_timeout())
+
+    timeout = admission.compute_timeout(API_CALL_TIMEOUT)
+    opened = await opener.open_request(facts, verdict, losses, timeout=timeout)
     if isinstance(opened, ReachedLimit):
         return deny(denial.deny_too_many_open_change_requests(context, opened))
     if not opened.created:
-        return _add_change_request_to_live_read(evaluation, opened.request)
+        return opened.request
     # The denial names the reviewers who can approve.
     state = evaluate_change_request(opened.request, facts.snapshot, facts.now)
     pending = AwaitingApproval(verdict.environments, change_request=opened.request, state=state)
     return _deny_as_awaiting_approval(request, facts, pending)
 
 
-def _add_change_request_to_live_read(
-    evaluation: Evaluation, change_request: ChangeRequest
-) -> LiveReadQuery:
-    query = list_objects_to_read_uncached(evaluation)
-    return replace(query, requests=(*query.requests, change_request.meta.name))
+async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool:
+    """Anybody can post a forged review for an invented object. Raises CannotDecideError."""
+    target = facts.change.target
+    if get_change_operation(facts.change) == "CREATE":
+        return True
+    if target.kind == NAMESPACES:
+        cached = facts.snapshot.namespaces.get(target.name)
+        if cached is not None and cached.meta.uid == target.uid:
+            return True
+    try:
+        live = await admission.read_target(target, API_CALL_TIMEOUT)
+    except CannotDecideError:
+        losses = facts.losses.get(target)
+        is_owner = losses is not None and bool(losses.claims or losses.workloads)
+        if is_owner and target.kind not in KINDS:
+            # The webhook may lack permission to read this kind. Assume that the object exists,
+            # since other objects name its UID as their owner.
+            return True
+        raise
+    return live is not None and get_uid(live) == target.uid
+
+
+async def count_losses(admission: Admission, facts: DecisionFacts) -> Losses:
+    """What the change would delete, for a new change request. Raises CannotDecideError."""
+    target = facts.change.target
+    if not isinstance(facts.change, Deletion):
+        return Losses()
+    if target in facts.losses:
+        return facts.losses[target]
+    timeout = admission.compute_timeout(API_CALL_TIMEOUT)
+    return await admission.dependencies.live.count_losses(target, timeout=timeout)
 
 
 def deny_invalid_custom_resource(request: Request, evaluation: Evaluation) -> AdmissionAnswer:
     """Deny one of our custom resources that failed validation."""
-    response = denial.deny_invalid_resource(evaluation.findings.errors)
-    return add_audit_annotations_and_log_fields(
-        request, evaluation.facts.snapshot, DenyVerdict(Reason.INVALID), answer=response
-    )
+    answer = denial.deny_invalid_resource(evaluation.findings.errors)
+    return annotate_answer(request, evaluation.facts.snapshot, DenyVerdict(Reason.INVALID), answer)
 
 
-def deny_after_error(
-    dependencies: WebhookDependencies, request: Request, response: AdmissionAnswer
-) -> AdmissionAnswer:
+def deny_after_error(admission: Admission, answer: AdmissionAnswer) -> AdmissionAnswer:
     """Deny after an error. The record names the requester, if the cache can identify them.
 
     A failure of ours does not stop a revocation.
     """
-    verdict: AllowVerdict | DenyVerdict = DenyVerdict(response.reason)
+    request = admission.request
+    verdict: AllowVerdict | DenyVerdict = DenyVerdict(answer.reason)
     decision = "refuse"
-    if request.is_revocation and response.reason is Reason.UNABLE:
-        response = AdmissionAnswer(allowed=True, reason=Reason.UNCHECKED)
+    if request.is_revocation and answer.reason is Reason.UNABLE:
+        answer = AdmissionAnswer(allowed=True, reason=Reason.UNCHECKED)
         verdict = AllowVerdict(Reason.UNCHECKED)
         decision = "allow"
     try:
-        snapshot = dependencies.state.snapshot()
-        return add_audit_annotations_and_log_fields(request, snapshot, verdict, answer=response)
+        snapshot = admission.dependencies.state.snapshot()
+        return annotate_answer(request, snapshot, verdict, answer)
     except CannotDecideError:
         pass  # the cache is not synced, which is usually the reason for this denial
     except Exception:  # noqa: BLE001  # the answer stands, even with an unknown requester
         _log.exception("finding the requester of review %s failed", request.uid)
-    return replace(response, audit={"decision": decision, "reason": response.reason.value})
+    return replace(answer, audit={"decision": decision, "reason": answer.reason.value})
 
 
-def gather_denial_message_inputs(
-    request: Request, decision_inputs: DecisionFacts
-) -> denial.DenialContext:
-    return denial.DenialContext(
-        decision_inputs.who,
-        request.operation,
-        decision_inputs.change.target,
-        decision_inputs.snapshot.cluster.name,
-    )
+def build_denial_context(request: Request, facts: DecisionFacts) -> denial.DenialContext:
+    cluster = facts.snapshot.cluster.name
+    return denial.DenialContext(facts.who, request.operation, facts.change.target, cluster)

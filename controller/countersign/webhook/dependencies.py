@@ -1,6 +1,4 @@
-"""The external dependencies of the webhook's services: the cluster, the clock, metrics and the
-decision log.
-"""
+"""What the webhook's services do their I/O with: the cluster, the clock, metrics and the log."""
 
 import logging
 from collections.abc import Iterable
@@ -17,8 +15,6 @@ from countersign.kube.errors import CannotDecideError
 from countersign.webhook.evaluate import ResourceParsers
 
 _log = logging.getLogger(__name__)
-
-LIVE_READ_TIMEOUT = 5.0
 
 
 class DecisionMetrics(Protocol):
@@ -43,8 +39,10 @@ class DeletionRecorder(Protocol):
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
     ) -> AdmissionAnswer:
-        """Record a write that is about to be allowed. Return `allow`, or a denial if the write needs
-        a copy and gets none. Raises CannotDecideError.
+        """Record a write that is about to be allowed.
+
+        Return `allow`, or a denial if the write needs a copy and gets none. Raises
+        CannotDecideError.
         """
 
     async def wait_until_deletion_can_be_recorded(
@@ -63,8 +61,9 @@ class DeletionRecorder(Protocol):
 
 class RejectionNotes(Protocol):
     async def note_rejection(self, name: str, digest: str, *, timeout: float) -> None:
-        """Note on a change request that the rejection with this digest was verified. Raises
-        CannotDecideError.
+        """Note on a change request that the rejection with this digest was verified.
+
+        Raises CannotDecideError.
         """
 
 
@@ -90,22 +89,11 @@ class WebhookDependencies:
         audit log can later show that a record is missing from the decision log.
         """
         try:
-            self.log.append(
-                build_decision_record(
-                    request, answer, now=self.clock.now(), milliseconds=seconds * 1000
-                )
-            )
+            now = self.clock.now()
+            record = build_decision_record(request, answer, now=now, milliseconds=seconds * 1000)
+            self.log.append(record)
         except Exception:  # noqa: BLE001  # after any error, assume that the decision was not recorded
             _log.exception("recording the decision on review %s failed", request.uid)
             self.metrics.count_decision_log_failure()
             return None
         return replace(answer, audit={**answer.audit, "log": self.log.position})
-
-    def compute_step_timeout(self, deadline: float, max_seconds: float) -> float:
-        """Return the timeout for the next step, in seconds. Raises CannotDecideError if the deadline has
-        passed.
-        """
-        left = min(max_seconds, deadline - self.clock.monotonic())
-        if left <= 0:
-            raise CannotDecideError("deciding took too long.")
-        return left

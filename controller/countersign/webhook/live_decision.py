@@ -1,87 +1,136 @@
-"""The reads from the API server that a decision needs (step 3 of webhook/review.py)."""
+"""Decides again from a live read (step 3 of webhook/review.py).
 
+What has to be read depends on the verdict, and the verdict on what was read: the live read may find
+a round that the cache lacks, and then the round after that must be looked for too. So reading and
+deciding alternate, until the verdict depends on nothing that was not read.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
-from countersign.api.protected_kinds import KINDS, NAMESPACES
-from countersign.api.types import Losses
-from countersign.cache.views import LiveReadQuery, LiveReadResult
-from countersign.decision.classify import Deletion
-from countersign.decision.decide import get_change_operation
-from countersign.decision.request import Request
-from countersign.kube.document import get_uid
+from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, get_losses_known_without_counting
+from countersign.api.types import Target
+from countersign.cache.views import LiveReadQuery
+from countersign.decision.classify import (
+    AccessRequest,
+    ConfigResourceWrite,
+    Deletion,
+    NamespaceRelabel,
+    ProtectedChange,
+)
+from countersign.decision.decide import DecisionFacts, find_latest_change_request, may_be_own_work
+from countersign.decision.registration import do_new_reviewers_need_approval
+from countersign.decision.response import Reason
+from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import AllowVerdict
 from countersign.kube.errors import CannotDecideError
-from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
-from countersign.webhook.evaluate import ChangeEvaluator, Evaluation, list_objects_to_read_uncached
+from countersign.signatures.statement import Act, compute_act_digest
+from countersign.webhook.admission import Admission
+from countersign.webhook.evaluate import ChangeEvaluator, Evaluation
 
 MAX_LIVE_READS: Final = 4
-"""Each live read may show that the decision depends on further objects."""
 
 CONTENDED: Final = "other requests are changing the same change request at this moment."
 
-API_CALL_SECONDS: Final = 3.0
-"""The timeout of each API call that opening a change request needs."""
 
-
-async def decide_from_uncached_read(
-    dependencies: WebhookDependencies,
-    evaluator: ChangeEvaluator,
-    request: Request,
-    evaluation: Evaluation,
-    query: LiveReadQuery,
-    deadline: float,
-) -> tuple[Evaluation, LiveReadResult]:
-    """Read and decide again, until the verdict depends on nothing unread. Raises CannotDecideError."""
+async def decide_live(
+    admission: Admission, evaluator: ChangeEvaluator, change: ProtectedChange, query: LiveReadQuery
+) -> Evaluation:
+    """Read and decide, beginning with `query`. Raises CannotDecideError."""
     for _ in range(MAX_LIVE_READS):
-        live_read = await dependencies.live.read_live(
-            query, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        )
-        now = dependencies.clock.now()
+        live_read = await admission.read_live(query)
+        now = admission.dependencies.clock.now()
         evaluation = evaluator.evaluate_change(
-            request, evaluation.facts.change, live_read.snapshot, now, live_read.losses
+            admission.request, change, live_read.snapshot, now, live_read.losses
         )
-        needed = list_objects_to_read_uncached(evaluation)
+        needed = build_live_query(evaluation)
         if query.is_superset_of(needed):
-            return evaluation, live_read
+            return replace(evaluation, live_read=live_read)
         query = query.merge_with(needed)
+        change = evaluation.facts.change
     raise CannotDecideError(CONTENDED)
 
 
-async def count_lost_volumes_and_load_balancers(
-    dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
-) -> Losses:
-    """The volumes and load balancers that the change would delete. Raises CannotDecideError."""
-    target = evaluation.facts.change.target
-    if not isinstance(evaluation.facts.change, Deletion):
-        return Losses()
-    if target in evaluation.facts.losses:
-        return evaluation.facts.losses[target]
-    return await dependencies.live.count_losses(
-        target, timeout=dependencies.compute_step_timeout(deadline, API_CALL_SECONDS)
+def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
+    """Everything that the verdict depends on.
+
+    This includes the current and the next round of each act whose approval could allow the change.
+    Only if the next round does not exist is the current one known to be the latest.
+    """
+    facts = evaluation.facts
+    snapshot = facts.snapshot
+    target = facts.change.target
+    checks_own_work = (
+        isinstance(evaluation.verdict, AllowVerdict)
+        and evaluation.verdict.reason is not Reason.GLASS_BROKEN
+        and may_be_own_work(facts)
+    )
+    names = list(_list_round_names(facts.act, snapshot))
+    losses = []
+    if isinstance(facts.change, Deletion) and (
+        checks_own_work or get_losses_known_without_counting(target) is None
+    ):
+        losses.append(target)
+    if act := facts.workload_deletion:
+        names += _list_round_names(act, snapshot)
+    if act := facts.namespace_deletion:
+        namespace_request = find_latest_change_request(act.digest, snapshot)
+        if namespace_request is not None:
+            names += _list_round_names(act, snapshot)
+            losses.append(namespace_request.target)
+    return LiveReadQuery(
+        requests=tuple(names),
+        namespace=_get_affected_namespace(facts.change),
+        losses=tuple(losses),
+        with_creators=checks_own_work,
+        all_requests=_relies_on_open_registration(facts),
+        volumes_of=target if evaluation.needs_retention else None,
+        recreated=_list_target_and_namespace(facts) if checks_own_work else (),
     )
 
 
-async def does_target_object_exist(
-    dependencies: WebhookDependencies, evaluation: Evaluation, deadline: float
-) -> bool:
-    """Whether the target exists. Anybody can post a forged review for an invented object.
+def _list_round_names(act: Act, snapshot: Snapshot) -> Iterator[str]:
+    """The name of the current round's change request, and those that the next round's may have."""
+    next_round = 1
+    current = find_latest_change_request(act.digest, snapshot)
+    if current is not None:
+        yield current.meta.name
+        next_round = current.round + 1
+    for name in act.list_request_names(next_round):
+        yield name
+        # A round gets a later name only if another act's change request has taken this one.
+        holder = snapshot.requests.get(name)
+        if holder is None or compute_act_digest(holder) == act.digest:
+            return
 
-    Raises CannotDecideError.
-    """
-    facts, target = evaluation.facts, evaluation.facts.change.target
-    cached = facts.snapshot.namespaces.get(target.name) if target.kind == NAMESPACES else None
-    if get_change_operation(facts.change) == "CREATE" or (
-        cached is not None and cached.meta.uid == target.uid
-    ):
-        return True
-    try:
-        live = await dependencies.live.read_target(
-            target, timeout=dependencies.compute_step_timeout(deadline, API_CALL_SECONDS)
-        )
-    except CannotDecideError:
-        losses = facts.losses.get(target)
-        if target.kind in KINDS or losses is None or not (losses.claims or losses.workloads):
-            raise
-        # The webhook may lack permission to read this kind. Assume that the object exists, since
-        # other objects name its UID as their owner.
-        return True
-    return live is not None and get_uid(live) == target.uid
+
+def _get_affected_namespace(change: ProtectedChange) -> str:
+    match change:
+        case Deletion() if change.kind == NAMESPACES:
+            return change.target.name
+        case Deletion():
+            return change.protecting_namespace
+        case NamespaceRelabel():
+            return change.target.name
+        case AccessRequest():
+            return change.target.namespace
+        case ConfigResourceWrite():
+            return ""
+
+
+def _relies_on_open_registration(facts: DecisionFacts) -> bool:
+    return (
+        isinstance(facts.change, ConfigResourceWrite)
+        and facts.change.kind == REVIEWERS
+        and not do_new_reviewers_need_approval(facts.snapshot, facts.now)
+    )
+
+
+def _list_target_and_namespace(facts: DecisionFacts) -> tuple[Target, ...]:
+    """If either was recreated after an approved deletion, the target is not own work."""
+    target = facts.change.target
+    if facts.namespace is None:
+        return (target,)
+    meta = facts.namespace.meta
+    return (target, Target("", "v1", "namespaces", meta.name, uid=meta.uid))

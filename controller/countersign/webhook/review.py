@@ -7,15 +7,17 @@
    the write destroys.
 5. Record the decision (invariant 11).
 
-A review never raises: every error becomes a denial (invariant 1).
+Every error becomes a denial (invariant 1). Only a revocation is allowed if we cannot decide on it
+(invariant 8).
 """
 
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
 
+from countersign.api.protected_kinds import NAMESPACES, get_losses_known_without_counting
 from countersign.api.types import Losses, Target
-from countersign.cache.views import LiveReadQuery, LiveReadResult
+from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.classify import (
     ApprovalCreation,
@@ -23,6 +25,7 @@ from countersign.decision.classify import (
     Deletion,
     NamespaceRelabel,
     PodExec,
+    ProtectedChange,
     ScaleToZero,
     StatefulSetShrink,
     UnprotectedRequest,
@@ -32,40 +35,48 @@ from countersign.decision.classify import (
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.verdict import AllowVerdict, Denial, DenyVerdict
+from countersign.decision.verdict import (
+    AllowVerdict,
+    Denial,
+    DenyVerdict,
+    Forbidden,
+    NeedsChangeRequest,
+)
 from countersign.kube.errors import CannotDecideError, CountersignError, UnknownNamespaceError
+from countersign.webhook.admission import LIVE_READ_TIMEOUT, Admission
 from countersign.webhook.agent_rules import (
     AgentRuleEvaluator,
     add_rule_name_to_logs,
     deny_by_rule_needing_no_lookup,
 )
-from countersign.webhook.allows import build_allow_response, wait_until_history_can_record_deletion
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields
-from countersign.webhook.approvals import ApprovalValidator, RecentApprovals
+from countersign.webhook.allows import (
+    answer_allow,
+    wait_for_history,
+)
+from countersign.webhook.annotations import annotate_answer, build_allow
+from countersign.webhook.approvals import RecentApprovals, validate_approval
 from countersign.webhook.change_requests import ChangeRequestOpener
 from countersign.webhook.denials import (
-    build_deny_response,
+    answer_denial,
+    count_losses,
     deny_after_error,
     deny_invalid_custom_resource,
 )
-from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
+from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.evaluate import (
     ChangeEvaluator,
     Evaluation,
     ProtectedRequest,
-    is_denied_as_forbidden,
-    list_objects_to_read_uncached,
-    must_count_pvcs_before_deciding,
 )
 from countersign.webhook.live_decision import (
     CONTENDED,
     MAX_LIVE_READS,
-    count_lost_volumes_and_load_balancers,
-    decide_from_uncached_read,
+    build_live_query,
+    decide_live,
 )
 from countersign.webhook.scale_down import (
-    classify_scale_to_zero_request,
-    classify_statefulset_scale_down,
+    classify_scale_down,
+    classify_scale_to_zero,
 )
 
 _log = logging.getLogger(__name__)
@@ -86,9 +97,8 @@ class AdmissionPipeline:
         self._evaluator = evaluator
         self._opener = opener
         self._recent_approvals = RecentApprovals(dependencies.clock)
-        self._approvals = ApprovalValidator(dependencies, self._recent_approvals)
 
-    def ready(self) -> str:
+    def check_readiness(self) -> str:
         """Return why the service cannot answer reviews now, or "" if it is ready."""
         try:
             self._dependencies.state.snapshot()
@@ -99,222 +109,181 @@ class AdmissionPipeline:
     async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool = False
     ) -> AdmissionAnswer:
-        """`deadline` is in seconds on the monotonic clock.
+        """Decide, record and answer before `deadline`, in seconds on the monotonic clock.
 
-        `rules`: the API server sent the request because it matches an agent rule.
+        With `rules`, the API server sent the request because it matches an agent rule.
         """
         started = self._dependencies.clock.monotonic()
-        # steps 1 to 4: classify the request and decide
-        answer = await self._decide_or_deny_on_error(request, deadline, rules=rules)
-        # step 5: record the decision
-        return self._record_decision(request, answer, started)
+        admission = Admission(request, deadline, self._dependencies)
+        answer = await self._fail_closed(admission, rules=rules)  # Steps 1 to 4
+        return self._record(admission, answer, started)  # Step 5
 
-    async def _decide_or_deny_on_error(
-        self, request: Request, deadline: float, *, rules: bool
-    ) -> AdmissionAnswer:
+    async def _fail_closed(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
+        """Run steps 1 to 4, and turn every error into a denial."""
         history = self._dependencies.history
         try:
-            answer = await self._decide_admission_request(request, deadline, rules=rules)
+            answer = await self._decide(admission, rules=rules)
             if answer.allowed and history is not None:
-                answer = await history.record_decided_write(request, answer)
+                answer = await history.record_decided_write(admission.request, answer)
         except CannotDecideError as error:
-            response = denial.deny_on_internal_error(str(error))
+            answer = denial.deny_on_internal_error(str(error))
         except CountersignError as error:
-            response = denial.deny_invalid_resource((str(error),))
+            answer = denial.deny_invalid_resource((str(error),))
         except Exception:  # noqa: BLE001  # fail closed: every error is a denial (invariant 1)
-            _log.exception("review %s failed", request.uid)
-            response = denial.deny_on_internal_error("an internal error; see the webhook's log.")
+            _log.exception("review %s failed", admission.request.uid)
+            answer = denial.deny_on_internal_error("an internal error; see the webhook's log.")
         else:
             return answer
-        return deny_after_error(self._dependencies, request, response)
+        return deny_after_error(admission, answer)
 
-    async def _decide_admission_request(
-        self, request: Request, deadline: float, *, rules: bool
-    ) -> AdmissionAnswer:
-        # step 1: classify the request
-        protected = await self._classify_request(request, deadline, rules=rules)
+    async def _decide(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
+        # Step 1: classify the request
+        protected = await self._classify(admission, rules=rules)
         if isinstance(protected, AdmissionAnswer):
             return protected
-        request = protected.request
-        evaluation = await self._decide_from_cache(
-            protected, deadline
-        )  # step 2: decide from the cache
-        if evaluation.findings.errors and not is_denied_as_forbidden(evaluation):
-            return deny_invalid_custom_resource(request, evaluation)
-        # step 3: before allowing anything, confirm it with an uncached read from the API server
-        evaluation, live_read = await self._confirm_verdict_with_uncached_read(
-            request, evaluation, deadline
-        )
-        # step 4: deny, and create the change request
-        answer = await self._build_admission_response(request, evaluation, live_read, deadline)
-        return add_rule_name_to_logs(answer, protected.rule) if protected.rule else answer
+        if protected.request is not admission.request:
+            admission = replace(admission, request=protected.request)
 
-    async def _classify_request(
-        self, request: Request, deadline: float, *, rules: bool
+        # Step 2: decide from the cache
+        evaluation = await self._decide_from_cache(admission, protected.change, protected.snapshot)
+        if evaluation.findings.errors and not isinstance(evaluation.verdict, Forbidden):
+            return deny_invalid_custom_resource(admission.request, evaluation)
+
+        # Step 3: confirm an allow, or a denial that a new Approval may have lifted
+        verdict = evaluation.verdict
+        if isinstance(verdict, AllowVerdict) or self._has_recent_approval(verdict):
+            evaluation = await self._confirm(admission, evaluation)
+
+        # Step 4: build the answer
+        answer = await self._build_answer(admission, evaluation)
+        if protected.rule:
+            return add_rule_name_to_logs(answer, protected.rule)
+        return answer
+
+    async def _classify(
+        self, admission: Admission, *, rules: bool
     ) -> ProtectedRequest | AdmissionAnswer:
         """Step 1. Returns the answer at once if no approval could change it."""
+        request = admission.request
         snapshot = self._dependencies.state.snapshot()
         # Check the rules that forbid an agent's request outright at /validate too, so that no
         # reviewer is asked to approve a forbidden request.
-        if response := deny_by_rule_needing_no_lookup(request, snapshot):
-            return response
+        if answer := deny_by_rule_needing_no_lookup(request, snapshot):
+            return answer
         if rules:
-            return await self._apply_agent_rules(request, deadline)
+            return await self._apply_agent_rules(admission)
         match classify_request(request):
             case (Deletion() | NamespaceRelabel() | ConfigResourceWrite()) as change:
                 return ProtectedRequest(request, change, snapshot)
             case StatefulSetShrink() as change:
-                return await classify_statefulset_scale_down(
-                    self._dependencies, request, change, snapshot, deadline
-                )
+                return await classify_scale_down(admission, change, snapshot)
             case ScaleToZero(target=target):
-                return await classify_scale_to_zero_request(
-                    self._dependencies, request, target, snapshot, deadline
-                )
+                return await classify_scale_to_zero(admission, target, snapshot)
             case PodExec():
-                return await self._apply_agent_rules(request, deadline)
+                return await self._apply_agent_rules(admission)
             case ApprovalCreation():
-                return await self._validate_approval(request, deadline)
+                return await self._validate_approval(admission)
             case UnprotectedRequest():
-                return add_audit_annotations_and_log_fields(
-                    request, snapshot, AllowVerdict(Reason.NOT_GUARDED)
-                )
+                return build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
             case UnrecognizedRequest(why=why):
-                return add_audit_annotations_and_log_fields(
-                    request,
-                    snapshot,
-                    DenyVerdict(Reason.UNKNOWN),
-                    answer=denial.deny_unrecognized_request(why),
-                )
+                answer = denial.deny_unrecognized_request(why)
+                return annotate_answer(request, snapshot, DenyVerdict(Reason.UNKNOWN), answer)
 
-    async def _apply_agent_rules(
-        self, request: Request, deadline: float
-    ) -> ProtectedRequest | AdmissionAnswer:
-        timeout = self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        result = await self._agent_rules.evaluate_rules(request, timeout=timeout)
+    async def _apply_agent_rules(self, admission: Admission) -> ProtectedRequest | AdmissionAnswer:
+        timeout = admission.compute_timeout(LIVE_READ_TIMEOUT)
+        result = await self._agent_rules.evaluate_rules(admission.request, timeout=timeout)
         if isinstance(result, AdmissionAnswer):
             return result
-        return ProtectedRequest(request, result.access, result.snapshot, result.rule)
+        return ProtectedRequest(admission.request, result.access, result.snapshot, result.rule)
 
-    async def _validate_approval(self, request: Request, deadline: float) -> AdmissionAnswer:
-        if request.object is None:
-            response = denial.deny_unrecognized_request(
+    async def _validate_approval(self, admission: Admission) -> AdmissionAnswer:
+        document = admission.request.object
+        if document is None:
+            answer = denial.deny_unrecognized_request(
                 "The Approval is missing from the review. Report this to your platform team."
             )
-            return deny_after_error(self._dependencies, request, response)
-        approval = self._dependencies.parsers.parse_approval(request.object)
-        return await self._approvals.validate_approval(request, approval, deadline)
+            return deny_after_error(admission, answer)
+        approval = self._dependencies.parsers.parse_approval(document)
+        return await validate_approval(admission, approval, self._recent_approvals)
 
     async def _decide_from_cache(
-        self, protected_request: ProtectedRequest, deadline: float
+        self, admission: Admission, change: ProtectedChange, snapshot: Snapshot
     ) -> Evaluation:
-        """Step 2. For a new change request, the PVCs that would be lost determine which
-        environments apply, so they are counted first.
-        """
-        evaluation = await self._evaluate(protected_request, {}, deadline)
-        if not must_count_pvcs_before_deciding(evaluation):
+        """Step 2."""
+        evaluation = await self._evaluate(admission, change, snapshot, {})
+        if not _must_count_pvcs(evaluation):
             return evaluation
-        lost = await count_lost_volumes_and_load_balancers(self._dependencies, evaluation, deadline)
-        refreshed = replace(protected_request, snapshot=self._dependencies.state.snapshot())
-        return await self._evaluate(refreshed, {protected_request.change.target: lost}, deadline)
+        losses = await count_losses(admission, evaluation.facts)
+        snapshot = self._dependencies.state.snapshot()  # The cache may have changed meanwhile.
+        return await self._evaluate(admission, change, snapshot, {change.target: losses})
 
     async def _evaluate(
-        self, protected: ProtectedRequest, losses: Mapping[Target, Losses], deadline: float
+        self,
+        admission: Admission,
+        change: ProtectedChange,
+        snapshot: Snapshot,
+        losses: Mapping[Target, Losses],
     ) -> Evaluation:
-        """A request can arrive before the watch event of its new namespace. That namespace is then
-        read from the API server.
-        """
-
         def evaluate(snapshot: Snapshot) -> Evaluation:
             now = self._dependencies.clock.now()
-            return self._evaluator.evaluate_change(
-                protected.request, protected.change, snapshot, now, losses
-            )
+            return self._evaluator.evaluate_change(admission.request, change, snapshot, now, losses)
 
         try:
-            return evaluate(protected.snapshot)
+            return evaluate(snapshot)
         except UnknownNamespaceError as error:
+            # A request can arrive before the watch event of its new namespace.
             query = LiveReadQuery(namespace=error.namespace)
-        timeout = self._dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        live_read = await self._dependencies.live.read_live(query, timeout=timeout)
+        live_read = await admission.read_live(query)
         return evaluate(live_read.snapshot)
 
-    async def _confirm_verdict_with_uncached_read(
-        self, request: Request, evaluation: Evaluation, deadline: float
-    ) -> tuple[Evaluation, LiveReadResult | None]:
-        """Step 3. A denial needs no live read, unless the cache may lack a new Approval."""
-        if isinstance(evaluation.verdict, DenyVerdict) and not self._has_new_approval(
-            evaluation.verdict
-        ):
-            return evaluation, None
-        dependencies, evaluator = self._dependencies, self._evaluator
-        evaluation, live_read = await decide_from_uncached_read(
-            dependencies,
-            evaluator,
-            request,
-            evaluation,
-            list_objects_to_read_uncached(evaluation),
-            deadline,
-        )
-        if not await wait_until_history_can_record_deletion(
-            dependencies, request, evaluation, deadline
-        ):
-            return evaluation, live_read
-        # A reviewer may have rejected the change request while we waited.
-        return await decide_from_uncached_read(
-            dependencies,
-            evaluator,
-            request,
-            evaluation,
-            list_objects_to_read_uncached(evaluation),
-            deadline,
-        )
+    async def _confirm(self, admission: Admission, evaluation: Evaluation) -> Evaluation:
+        """Step 3."""
+        evaluation = await self._decide_again(admission, evaluation)
+        if await wait_for_history(admission, evaluation):
+            # A reviewer may have rejected the change request while we waited.
+            evaluation = await self._decide_again(admission, evaluation)
+        return evaluation
 
-    def _has_new_approval(self, verdict: Denial) -> bool:
+    async def _decide_again(self, admission: Admission, evaluation: Evaluation) -> Evaluation:
+        query = build_live_query(evaluation)
+        return await decide_live(admission, self._evaluator, evaluation.facts.change, query)
+
+    def _has_recent_approval(self, verdict: Denial) -> bool:
         return (
             verdict.reason is Reason.PENDING
             and verdict.change_request is not None
             and verdict.change_request.meta.name in self._recent_approvals
         )
 
-    async def _build_admission_response(
-        self,
-        request: Request,
-        evaluation: Evaluation,
-        live_read_result: LiveReadResult | None,
-        deadline: float,
-    ) -> AdmissionAnswer:
-        """Step 4. If another replica opened the change request first, decide again with it."""
-        dependencies = self._dependencies
+    async def _build_answer(self, admission: Admission, evaluation: Evaluation) -> AdmissionAnswer:
+        """Step 4."""
         for _ in range(MAX_LIVE_READS):
             verdict = evaluation.verdict
             if isinstance(verdict, AllowVerdict):
-                if live_read_result is None:
-                    raise CannotDecideError("an allow without a live look")
-                return await build_allow_response(
-                    dependencies, request, evaluation, verdict, live_read_result, deadline
-                )
-            result = await build_deny_response(
-                dependencies, self._opener, request, evaluation, verdict, deadline
-            )
+                return await answer_allow(admission, evaluation, verdict)
+            result = await answer_denial(admission, self._opener, evaluation.facts, verdict)
             if isinstance(result, AdmissionAnswer):
                 return replace(result, warnings=(*result.warnings, *evaluation.findings.warnings))
-            evaluation, live_read_result = await decide_from_uncached_read(
-                dependencies, self._evaluator, request, evaluation, result, deadline
+            # Somebody else opened the change request first, and it may be approved already.
+            query = build_live_query(evaluation)
+            query = replace(query, requests=(*query.requests, result.meta.name))
+            evaluation = await decide_live(
+                admission, self._evaluator, evaluation.facts.change, query
             )
         raise CannotDecideError(CONTENDED)
 
-    def _record_decision(
-        self, request: Request, answer: AdmissionAnswer, started_at: float
+    def _record(
+        self, admission: Admission, answer: AdmissionAnswer, started: float
     ) -> AdmissionAnswer:
         """Step 5. If the decision log cannot be written, the request is denied."""
-        dependencies, metrics = self._dependencies, self._dependencies.metrics
-        seconds = dependencies.clock.monotonic() - started_at
-        answer = dependencies.record_decision(request, answer, seconds) or deny_after_error(
-            dependencies,
-            request,
-            denial.deny_on_internal_error("the decision could not be recorded."),
-        )
+        request = admission.request
+        seconds = self._dependencies.clock.monotonic() - started
+        if recorded := self._dependencies.record_decision(request, answer, seconds):
+            answer = recorded
+        else:
+            failure = denial.deny_on_internal_error("the decision could not be recorded.")
+            answer = deny_after_error(admission, failure)
+        metrics = self._dependencies.metrics
         metrics.observe_decision(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
         )
@@ -323,3 +292,14 @@ class AdmissionPipeline:
         if answer.reason is Reason.AUDIT and not request.dry_run:
             metrics.count_audit_mode_allow(answer.audit["environments"].split(","))
         return answer
+
+
+def _must_count_pvcs(evaluation: Evaluation) -> bool:
+    """Whether a new change request's environments depend on the PVCs that go with the target."""
+    change = evaluation.facts.change
+    return (
+        isinstance(evaluation.verdict, NeedsChangeRequest)
+        and isinstance(change, Deletion)
+        and change.kind != NAMESPACES
+        and get_losses_known_without_counting(change.target) is None
+    )

@@ -64,13 +64,13 @@ def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> A
         review = decode_admission_review(await request.body())
         if request.scope["path"] == REVOCATION_PATH:
             review = replace(review, is_revocation=True)
-        return await _answer_admission_review(service, metrics, review, rules=False)
+        return await _reply(service, metrics, review, rules=False)
 
     @router.post(AGENT_RULES_PATH)
     async def apply_agent_rules(request: HttpRequest) -> Response:
         """Decide on a request that matches an agent rule."""
         review = decode_admission_review(await request.body())
-        return await _answer_admission_review(service, metrics, review, rules=True)
+        return await _reply(service, metrics, review, rules=True)
 
     return router
 
@@ -109,7 +109,7 @@ def build_heartbeat_router(get_log_failure: Callable[[], str] = str) -> APIRoute
     return router
 
 
-async def _answer_admission_review(
+async def _reply(
     service: ReviewService, metrics: EndpointMetrics, request: Request, *, rules: bool
 ) -> HttpReply:
     try:

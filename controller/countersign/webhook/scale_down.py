@@ -1,6 +1,4 @@
-"""Special cases of a review: scaling a workload down, which may delete PVCs, and scaling it to zero,
-which requires approval like a deletion.
-"""
+"""Special cases of a review: scaling down may delete PVCs, and scaling to zero requires approval."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -14,6 +12,7 @@ from countersign.decision.classify import (
     has_zero_replicas,
     parse_deletion,
 )
+from countersign.decision.decide import DecisionFacts
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -25,90 +24,70 @@ from countersign.decision.statefulset_retention import (
 )
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.kube.document import get_string
+from countersign.webhook.admission import Admission
 from countersign.webhook.agent_rules import add_rule_name_to_logs
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields
-from countersign.webhook.dependencies import LIVE_READ_TIMEOUT, WebhookDependencies
-from countersign.webhook.evaluate import Evaluation, ProtectedRequest
+from countersign.webhook.annotations import annotate_answer, build_allow
+from countersign.webhook.evaluate import ProtectedRequest
 
 
-async def classify_statefulset_scale_down(
-    dependencies: WebhookDependencies,
-    request: Request,
-    change: StatefulSetShrink,
-    cluster_state: Snapshot,
-    deadline: float,
+async def classify_scale_down(
+    admission: Admission, change: StatefulSetShrink, snapshot: Snapshot
 ) -> ProtectedRequest | AdmissionAnswer:
     """Deny an agent's change that would delete a StatefulSet's PVCs.
 
     No approval is offered, since the agent can set the PVCs to be retained instead.
     """
+    request = admission.request
     # The cache may lack a new AgentIdentity, so only a read from the API server proves that the
     # requester is not an agent.
-    if not isinstance(cluster_state.directory.identify_user(request.user), Agent):
-        timeout = dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-        cluster_state = (
-            await dependencies.live.read_live(LiveReadQuery(), timeout=timeout)
-        ).snapshot
-    is_agent = isinstance(cluster_state.directory.identify_user(request.user), Agent)
-    if is_agent and (lost := await _find_deleted_pvcs(dependencies, change, deadline)):
-        return _deny_pvc_deletion(request, cluster_state, change.target, change.stateful_set, lost)
+    if not isinstance(snapshot.directory.identify_user(request.user), Agent):
+        live_read = await admission.read_live(LiveReadQuery())
+        snapshot = live_read.snapshot
+    is_agent = isinstance(snapshot.directory.identify_user(request.user), Agent)
+    if is_agent and (lost := await _find_deleted_pvcs(admission, change)):
+        return _deny_pvc_deletion(request, snapshot, change.target, change.stateful_set, lost)
     if change.owned is not None:
-        return ProtectedRequest(request, change.owned, cluster_state)
+        return ProtectedRequest(request, change.owned, snapshot)
     if change.scales_to_zero:
-        return await classify_scale_to_zero_request(
-            dependencies, request, change.target, cluster_state, deadline
-        )
+        return await classify_scale_to_zero(admission, change.target, snapshot)
     reason = Reason.NOT_GUARDED if is_agent else Reason.NOT_HELD
-    return add_audit_annotations_and_log_fields(request, cluster_state, AllowVerdict(reason))
+    return build_allow(request, snapshot, AllowVerdict(reason))
 
 
-async def _find_deleted_pvcs(
-    dependencies: WebhookDependencies, change: StatefulSetShrink, deadline: float
-) -> Sequence[str]:
-    owner = change.stateful_set
-    stateful_set = change.new or await dependencies.live.read_target(
-        owner, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-    )
+async def _find_deleted_pvcs(admission: Admission, change: StatefulSetShrink) -> Sequence[str]:
+    stateful_set = change.new or await admission.read_target(change.stateful_set)
     if not stateful_set:
         return ()
-    pvcs = await dependencies.live.list_pvc_names(
-        owner.namespace, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-    )
+    pvcs = await admission.list_pvc_names(change.stateful_set.namespace)
     return find_auto_deleted_pvcs(stateful_set, pvcs, new=change.new is not None)
 
 
-async def classify_scale_to_zero_request(
-    dependencies: WebhookDependencies,
-    request: Request,
-    target: Target,
-    cluster_state: Snapshot,
-    deadline: float,
+async def classify_scale_to_zero(
+    admission: Admission, target: Target, snapshot: Snapshot
 ) -> ProtectedRequest | AdmissionAnswer:
     """Treat a request for the subresource `scale` like an update of the workload itself.
 
     So one approval covers both ways to scale it to zero.
     """
-    workload = await dependencies.live.read_target(
-        target, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-    )
-    update = replace(request, old_object=workload)
-    change = parse_deletion(update) if workload is not None else None
-    if isinstance(change, Deletion) and change.target.uid == target.uid:
-        return ProtectedRequest(update, change, cluster_state)
-    response = denial.deny_missing_target(
-        _gather_denial_message_inputs(request, cluster_state, target)
-    )
-    return add_audit_annotations_and_log_fields(
-        request, cluster_state, DenyVerdict(Reason.NO_TARGET), answer=response
-    )
+    request = admission.request
+    workload = await admission.read_target(target)
+    if workload is not None:
+        update = replace(request, old_object=workload)
+        change = parse_deletion(update)
+        if isinstance(change, Deletion) and change.target.uid == target.uid:
+            return ProtectedRequest(update, change, snapshot)
+    answer = denial.deny_missing_target(_build_denial_context(request, snapshot, target))
+    return annotate_answer(request, snapshot, DenyVerdict(Reason.NO_TARGET), answer)
 
 
 async def deny_if_scale_to_zero_deletes_pvcs(
-    dependencies: WebhookDependencies, request: Request, evaluation: Evaluation, deadline: float
+    admission: Admission, facts: DecisionFacts
 ) -> AdmissionAnswer | None:
-    """Deny a scale to zero that would delete PVCs, even with an approval: the change request does
-    not list them as losses, and their volumes would not be retained.
+    """Deny a scale to zero that would delete PVCs, even with an approval.
+
+    The change request does not list them as losses, and their volumes would not be retained.
     """
+    request = admission.request
     old = request.old_object
     deletes_pvcs = any(
         get_string(version, *RETENTION_POLICY_PATH, "whenScaled") == "Delete"
@@ -116,36 +95,26 @@ async def deny_if_scale_to_zero_deletes_pvcs(
     )
     if old is None or not deletes_pvcs or not has_zero_replicas(request):
         return None
-    target = evaluation.facts.change.target
-    pvcs = await dependencies.live.list_pvc_names(
-        target.namespace, timeout=dependencies.compute_step_timeout(deadline, LIVE_READ_TIMEOUT)
-    )
+    target = facts.change.target
+    pvcs = await admission.list_pvc_names(target.namespace)
     lost = select_stateful_set_pvcs(old, pvcs)
     if not lost:
         return None
-    return _deny_pvc_deletion(request, evaluation.facts.snapshot, target, target, lost)
+    return _deny_pvc_deletion(request, facts.snapshot, target, target, lost)
 
 
 def _deny_pvc_deletion(
-    request: Request,
-    cluster_state: Snapshot,
-    target: Target,
-    stateful_set: Target,
-    lost_pvc_names: Sequence[str],
+    request: Request, snapshot: Snapshot, target: Target, stateful_set: Target, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
-    response = denial.deny_stateful_set_pvc_loss(
-        _gather_denial_message_inputs(request, cluster_state, target),
-        f"{stateful_set.namespace}/{stateful_set.name}",
-        lost_pvc_names,
-    )
-    answer = add_audit_annotations_and_log_fields(
-        request, cluster_state, DenyVerdict(Reason.FORBIDDEN), answer=response
-    )
+    context = _build_denial_context(request, snapshot, target)
+    name = f"{stateful_set.namespace}/{stateful_set.name}"
+    answer = denial.deny_stateful_set_pvc_loss(context, name, pvcs)
+    answer = annotate_answer(request, snapshot, DenyVerdict(Reason.FORBIDDEN), answer)
     return add_rule_name_to_logs(answer, "DropsClaims")
 
 
-def _gather_denial_message_inputs(
-    request: Request, cluster_state: Snapshot, target: Target
+def _build_denial_context(
+    request: Request, snapshot: Snapshot, target: Target
 ) -> denial.DenialContext:
-    requester = cluster_state.directory.identify_user(request.user)
-    return denial.DenialContext(requester, request.operation, target, cluster_state.cluster.name)
+    who = snapshot.directory.identify_user(request.user)
+    return denial.DenialContext(who, request.operation, target, snapshot.cluster.name)

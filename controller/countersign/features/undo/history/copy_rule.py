@@ -26,7 +26,7 @@ from countersign.features.undo.history.drafts import TOO_LARGE, Draft
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
 from countersign.features.undo.history.shares import FullShares
 from countersign.kube.api import ApiError
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields
+from countersign.webhook.annotations import annotate_answer
 
 TOO_LARGE_TO_COPY: Final = "The object is too large for the history, so nobody could undo this."
 TOO_BUSY_TO_COPY: Final = (
@@ -137,7 +137,7 @@ def deny_without_copy(request: Request, snapshot: Snapshot, why: str) -> Admissi
     target = Target(place.group, place.version, place.resource, place.name, place.namespace)
     who = snapshot.directory.identify_user(request.user)
     context = denial.DenialContext(who, request.operation, target, snapshot.cluster.name)
-    return add_audit_annotations_and_log_fields(
+    return annotate_answer(
         request,
         snapshot,
         DenyVerdict(Reason.NO_COPY),

@@ -35,7 +35,7 @@ from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import get_list, get_namespace, get_string
 from countersign.kube.errors import CountersignError
-from countersign.webhook.annotations import add_audit_annotations_and_log_fields
+from countersign.webhook.annotations import annotate_answer
 from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.evaluate import ChangeEvaluator
 
@@ -117,7 +117,7 @@ class FollowUpDenier:
             attempted,
             build_helm_warnings(change) if isinstance(change, Deletion) else (),
         )
-        answer = add_audit_annotations_and_log_fields(
+        answer = annotate_answer(
             request,
             snapshot,
             DenyVerdict(answer.reason, change_request=closed.request),
