@@ -165,9 +165,7 @@ class HashChain:
     """The records of one process that were read so far, in any order."""
 
     awaited: dict[int, tuple[str, int]] = field(default_factory=dict)
-    """Maps the sequence number of a record that was not read yet to the `prev` and the log position
-    of its successor.
-    """
+    """By the sequence number of a record not read yet: its successor's `prev` and log position."""
     ends: set[int] = field(default_factory=set)
     """The sequence numbers of records whose successor was not read yet."""
     # The record hashes are packed 16 to a bytearray, because a dict of single hashes takes five
@@ -333,9 +331,7 @@ def _compute_sha256(text: str) -> str:
 
 
 def _normalize_numbers(value: Any, key: str = "") -> Any:
-    """The value with its numbers in the webhook's form: durations always have a fraction, and other
-    numbers never.
-    """
+    """The value with its numbers in the webhook's form: only durations have a fraction, always."""
     if isinstance(value, dict):
         return {name: _normalize_numbers(item, name) for name, item in value.items()}
     if type(value) not in (int, ExactNumber) or abs(value) > _MAX_EXACT_INTEGER:

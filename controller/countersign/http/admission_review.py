@@ -17,8 +17,9 @@ from countersign.kube.document import ExactNumber, JsonObject
 from countersign.kube.errors import CountersignError
 
 MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
-"""Two objects of 3 MB, which is the API server's limit for a request, and 1 MB for the rest of the
-review. An escape counts as one character.
+"""Two objects of 3 MB, the API server's limit for a request, and 1 MB for the rest of the review.
+
+An escape counts as one character.
 """
 
 # If all warnings together have more than 4096 runes, the API server cuts each to 256 (apiserver
@@ -59,8 +60,9 @@ class _Resource(msgspec.Struct, frozen=True, gc=False):
 
 
 class _Request(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """`resource` is the version that our webhook rules match. We ignore `requestResource`
-    (matchPolicy Equivalent).
+    """`resource` is the version that our webhook rules match.
+
+    We ignore `requestResource` (matchPolicy Equivalent).
     """
 
     uid: _Uid

@@ -1,5 +1,4 @@
-"""The HTTP server of the webhook and the web UI: uvicorn, plus the limits that it has no settings
-for.
+"""The HTTP server of the webhook and the web UI: uvicorn, plus limits that it lacks.
 
 uvicorn waits forever for an incomplete request, accepts headers of any size and any number of
 connections, does not expose the client's certificate, and closes its port at the first SIGTERM.

@@ -1,6 +1,4 @@
-"""Evaluates the agent rules (agent_rules/table.py) against a request, and reads the cluster data
-that each rule needs.
-"""
+"""Evaluates the agent rules (agent_rules/table.py), and reads the cluster data that each needs."""
 
 import asyncio
 from collections.abc import Sequence
@@ -49,9 +47,7 @@ _TWO_APPROVALS_DENIAL = "This update also changes a label or annotation that can
 
 @dataclass(frozen=True, slots=True)
 class ApprovableAccess:
-    """The result of an agent rule that allows the request only if reviewers have approved this
-    access.
-    """
+    """The result of an agent rule that allows the request only if reviewers have approved it."""
 
     rule: str
     access: AccessRequest | Deletion
@@ -159,10 +155,10 @@ class AgentRuleEvaluator:
     async def _evaluate_rule_for_non_agent(
         self, request: Request, rule: AgentRule | None, snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        """Evaluate a request from somebody who is not an agent. People need approval from the
-        environments that list the cloud account.
+        """Evaluate a request from somebody who is not an agent.
 
-        Machines are allowed, since they only continue work that has already been admitted.
+        People need approval from the environments that list the cloud account. Machines are
+        allowed, since they only continue work that has already been admitted.
         """
         who = snapshot.directory.identify_user(request.user)
         if rule is None or rule.evaluator is None or not isinstance(who, Human):

@@ -91,26 +91,24 @@ class Labeller:
             HTTPStatus.OK, encode_patch_response(request.uid, build_label_patch(request, given))
         )
 
-    def _choose_agent_label(self, user: UserInfo, cluster_state: Snapshot) -> str:
+    def _choose_agent_label(self, user: UserInfo, snapshot: Snapshot) -> str:
         """Choose the agent name as the MutatingAdmissionPolicy does: an AgentIdentity with the
         exact username takes precedence.
         """
-        who = cluster_state.directory.identify_user(user)
+        who = snapshot.directory.identify_user(user)
         names = who.identities if isinstance(who, Agent) else ()
         for name in names:
-            subjects = cluster_state.identities[name].subjects
+            subjects = snapshot.identities[name].subjects
             if any(lower_ascii(user.username) in get_exact_usernames(each) for each in subjects):
                 return name
-        return get_implicit_agent_name(user, cluster_state, self._namespace) or next(
-            iter(names), ""
-        )
+        return get_implicit_agent_name(user, snapshot, self._namespace) or next(iter(names), "")
 
     async def _get_namespace_labels(
-        self, request: Request, cluster_state: Snapshot
+        self, request: Request, snapshot: Snapshot
     ) -> Mapping[str, str] | None:
         if not request.namespace or request.kind == NAMESPACES:
             return None
-        if known := cluster_state.namespaces.get(request.namespace):
+        if known := snapshot.namespaces.get(request.namespace):
             return known.labels
         # read the namespace from the API server: the cache may lag, since one `kubectl apply` can
         # create a namespace and its contents

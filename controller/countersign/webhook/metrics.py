@@ -29,9 +29,7 @@ Gauges = Callable[[], Mapping[str, float]]
 
 
 class PrometheusMetrics:
-    """Implements the metrics Protocols of the webhook's services and of its HTTP endpoint with
-    Prometheus.
-    """
+    """Implements the metrics Protocols of the webhook's services and routes with Prometheus."""
 
     def __init__(self, *, version: str) -> None:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no type annotation for this function
