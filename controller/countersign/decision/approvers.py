@@ -25,7 +25,7 @@ from countersign.signatures.statement import format_timestamp
 
 @dataclass(frozen=True, slots=True)
 class Approvers:
-    """Who may approve one change request. `find_approvers` builds it."""
+    """Who may approve one change request, as `find_approvers` works it out."""
 
     request: ChangeRequest
     snapshot: Snapshot

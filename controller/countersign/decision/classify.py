@@ -1,5 +1,5 @@
 """Classifies an admission request by the kind of protected change that it makes, if any
-(docs/rules.md, What is guarded).
+(docs/rules.md, Protected requests).
 """
 
 from collections.abc import Mapping

@@ -1,5 +1,7 @@
-"""Follow-up denials (docs/rules.md, After a refusal): once an agent is denied in a namespace, it
-cannot delete, suspend or scale to zero anything there that it did not create.
+"""Denies an agent's other ways to the same end (docs/rules.md, Follow-up denials).
+
+Once an agent is denied in a namespace, it cannot delete, suspend or scale to zero anything there
+that it did not create.
 
 This guides well-behaved agents, and is not a security boundary. It is therefore decided from the
 cache, and nothing here ever allows a protected change.

@@ -3,8 +3,8 @@
 The webhook decides by this rule, and the operator shows its result.
 
 The rule uses the current keys, reviewers, sponsors and environments. It also uses `required`,
-`sponsors`, `environments` and `losses` as recorded in the request (docs/rules.md, Quorum and its
-time).
+`sponsors`, `environments` and `losses` as recorded in the request (docs/rules.md, Counting
+approvals).
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,5 +1,5 @@
 """Scaling to zero is approved as its own act, and a changed replica count does not invalidate an
-approval (docs/rules.md, Stops).
+approval (docs/rules.md, Scaling to zero).
 
 A deletion's digest covers the whole spec, and its format can never change. So the change request
 records the replica count, which is substituted back before digests are compared. The recorded count

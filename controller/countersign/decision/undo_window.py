@@ -1,4 +1,4 @@
-"""How long Countersign retains the data of an approved deletion (docs/rules.md, What is kept).
+"""How long Countersign retains what a deletion destroys (docs/rules.md, Retention of deleted data).
 
 The operator retains the data, and the webhook allows the deletion only after that.
 """
