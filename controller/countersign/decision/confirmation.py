@@ -41,7 +41,7 @@ def find_confirmer_of_request(
     """The Reviewer who may confirm the change request: its requester, if one of their confirming
     keys is currently valid.
 
-    `actor` is the user who sends the admission request now, or None if that is unknown.
+    `who` sends the admission request now, and is None outside of a decision.
     """
     asker = who or snapshot.directory.identify_username(request.requester.username)
     if request.requester.agents or asker.username != request.requester.username:

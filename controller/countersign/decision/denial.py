@@ -366,7 +366,7 @@ def deny_forbidden(context: DenialContext, message: str) -> AdmissionAnswer:
 def deny_stateful_set_pvc_loss(
     context: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
-    """`denial_details` names the object that the agent sent, such as an autoscaler.
+    """`context` names the object that the agent sent, such as an autoscaler.
 
     The agent can avoid the loss itself, so no approval is offered.
     """

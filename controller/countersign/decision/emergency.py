@@ -24,7 +24,7 @@ _CLOCK_SKEW: Final = timedelta(seconds=30)
 
 
 def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
-    """The active lockdown. Without `default` there is none, since nobody could lift it."""
+    """The active lockdown. There is none without `default`, since nobody could lift it."""
     return (
         get_lockdown_unless_lifted(snapshot.default_environment)
         if snapshot.default_environment is not None

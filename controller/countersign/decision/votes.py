@@ -170,7 +170,7 @@ def verify_approval_signature(
     now: datetime,
     web_ui_config: WebUiConfig | None,
 ) -> tuple[ReviewerKey, PublicKey]:
-    """Verifies the signature against the statement from `rebuild_request_text_to_verify`, and returns the
+    """Verifies the signature against the statement from `rebuild_statement`, and returns the
     registered key that made it.
 
     Raises ApprovalRefused.

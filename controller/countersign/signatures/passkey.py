@@ -43,7 +43,7 @@ def read_client_data(reader: SshWireReader, web_ui_host: str) -> bytes:
 
 
 def has_matching_challenge(client_data: bytes, web_ui_host: str, signed_data: bytes) -> bool:
-    """Whether the client data's challenge is `build_signed_data`, and its fields are in the order
+    """Whether the client data's challenge is `signed_data`, and its fields are in the order
     that `ssh-keygen` requires.
     """
     challenge = urlsafe_b64encode(signed_data).decode("ascii").rstrip("=")
