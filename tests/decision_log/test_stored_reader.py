@@ -92,8 +92,13 @@ async def test_removed_record_is_a_fault(world, webhook, rehash, fault):
     assert list_faults(world)[0].startswith(fault)
 
 
-async def test_changed_record_is_a_fault_although_the_segment_has_a_new_hash(world, webhook):
-    rewrite(world, "all-3", lambda text: text.replace("Refuse", "Allow", 1), rehash=True)
+@pytest.mark.parametrize(
+    ("old", "new"), [("Refuse", "Allow"), ('"hash":', '"hush":'), ('"seq":', '"sec":')]
+)
+async def test_changed_record_is_a_fault_although_the_segment_has_a_new_hash(
+    world, webhook, old, new
+):
+    rewrite(world, "all-3", lambda text: text.replace(old, new, 1), rehash=True)
     [fault] = list_faults(world)
     assert fault.startswith("A record was changed.")
 

@@ -9,7 +9,7 @@ import pytest
 
 from countersign.api.log_segment import COLLECTION, SEGMENT_BYTES
 from countersign.decision_log.stored import writer
-from countersign.decision_log.stored.segment import MAX_RECORD_LENGTH
+from countersign.decision_log.stored.segment import MAX_RECORD_LENGTH, parse_segment
 from countersign.kube.api import ApiError, NotFoundError
 from tests.support.stored_log import (
     LoggingProcess,
@@ -192,12 +192,33 @@ async def test_stop_stores_the_rest_whatever_the_budget_and_through_a_busy_momen
     assert [each.stopped for each in log.all.processes.values()] == [True]
 
 
+async def test_stop_is_marked_once_although_the_open_segment_is_too_old(world, webhook):
+    webhook.deny()
+    await webhook.writer.flush()
+    world.now += timedelta(days=2)
+    await webhook.writer.stop()
+    log = open_stored_log(world)
+    assert list(log.read_lines()) == webhook.lines
+    assert [each.stopped for each in log.all.processes.values()] == [True]
+    assert parse_segment(list_segments(world)[-1]).read_text().count("\n") == 1
+
+
 async def test_stop_gives_up_at_once_without_permission(webhook, caplog):
     webhook.api.failing["GET", COLLECTION] = ApiError(403, "forbidden")
     webhook.deny()
     await webhook.writer.stop()
     assert len(webhook.api.calls) == 1
     assert "the end of the decision log was not stored" in caplog.text
+
+
+async def test_new_process_goes_on_after_the_first_segments_have_expired(world, webhook):
+    await webhook.fill_segments(3)
+    del world.objects[f"{COLLECTION}/all-0"]
+    successor = LoggingProcess(world, "webhook-b")
+    successor.deny()
+    await successor.writer.flush()
+    assert [each["metadata"]["name"] for each in list_segments(world)] == ["all-1", "all-2"]
+    assert list(open_stored_log(world).read_lines())[-1] == successor.lines[0]
 
 
 async def test_segment_spans_at_most_a_day(world, webhook):
