@@ -13,6 +13,7 @@ import yaml
 from tests.controlplane.paths import ROOT
 
 CHART = ROOT / "charts" / "countersign"
+VERSION: str = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
 NAMESPACE = "countersign"
 NAMED = {"clusterName": "prod-eu-1"}
 IMAGE = "registry.example.com/countersign"

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
+from countersign.api.names import MANUAL
 from countersign.config.settings import load_settings
 from tests.chart._pods import (
     PROCESSES,
@@ -17,7 +18,7 @@ from tests.chart._pods import (
     get_deployment_spec,
     get_pod_spec,
 )
-from tests.chart.rendering import CHART, IMAGE, NAMED, OUT_OF_CLUSTER, Chart
+from tests.chart.rendering import CHART, IMAGE, NAMED, OUT_OF_CLUSTER, VERSION, Chart
 
 ON_NODES: dict[str, Any] = {"webhook": {"hostNetwork": True, "port": 10260}}
 
@@ -186,7 +187,8 @@ def test_enabling_prometheus_rule_also_creates_pod_monitors(chart: Chart) -> Non
     assert "metricsFrom" in chart.notes(
         {**NAMED, "prometheusRule": alone, "networkPolicy": {"from": ["10.0.0.1/32"]}}
     )
-    assert "prometheusRule.docsUrl" in chart.notes({**NAMED, "prometheusRule": alone})
+    asks_for_url = "prometheusRule.docsUrl" in chart.notes({**NAMED, "prometheusRule": alone})
+    assert asks_for_url is not MANUAL.startswith("https://")
 
 
 @pytest.mark.parametrize("end", ["", "/"])
@@ -243,6 +245,10 @@ def test_pod_monitor_verifies_the_webhooks_tls_certificate(chart: Chart) -> None
 
 def test_prometheus_rule_matches_the_alerts_file(chart: Chart) -> None:
     rule = chart.find("PrometheusRule", "countersign", {**NAMED, **AUTO})
+    for alert in rule["spec"]["groups"][0]["rules"]:
+        annotations = alert["annotations"]
+        annotations.pop("runbook_url", None)
+        annotations["runbook"] = annotations["runbook"].replace(MANUAL, "docs/")
     assert rule["spec"] == ALERTS
     assert rule["metadata"]["labels"]["release"] == "kube-prometheus-stack"
     assert ("PrometheusRule", "countersign") in chart.names({**OUT_OF_CLUSTER, **AUTO})
@@ -251,7 +257,7 @@ def test_prometheus_rule_matches_the_alerts_file(chart: Chart) -> None:
 @pytest.mark.parametrize(
     ("image", "reference"),
     [
-        ({}, f"{IMAGE}:0.1.0"),
+        ({}, f"{IMAGE}:{VERSION}"),
         (
             {"repository": "registry.example.com:5000/mirror/countersign", "tag": "1"},
             "registry.example.com:5000/mirror/countersign:1",

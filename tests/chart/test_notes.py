@@ -11,7 +11,8 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from tests.chart.rendering import CHART, IMAGE, NAMED, Chart
+from countersign.api.names import MANUAL
+from tests.chart.rendering import CHART, IMAGE, NAMED, VERSION, Chart
 from tests.docs.pages import load_page
 
 
@@ -21,7 +22,7 @@ def test_notes_show_valid_commands_that_register_two_reviewers(
     notes = chart.notes()
     first, *rest = notes.splitlines()
     assert first.startswith(
-        "Countersign 0.1.0 is installed on prod-eu-1. Once `doctor` passes, a registered agent's deletion"
+        f"Countersign {VERSION} is installed on prod-eu-1. Once `doctor` passes, a registered agent's deletion"
     )
     assert "requires a reviewer's approval" in first
     commands = [
@@ -50,7 +51,8 @@ def test_deprecated_value_is_accepted_and_named_in_the_notes(chart: Chart) -> No
     for path, instead in known.items():
         top, _, below = path.partition(".")
         values = {**NAMED, top: {below: "x"} if below else {"any": ["thing"]}}
-        assert f"The value {path} has no effect. {instead}\n" in chart.notes(values)
+        advice = instead.replace("docs/", MANUAL)
+        assert f"The value {path} has no effect. {advice}\n" in chart.notes(values)
     assert "has no effect" not in chart.notes()
 
 
@@ -85,7 +87,7 @@ def test_upgrade_notes_warn_that_a_rebuilt_image_needs_a_new_tag(
     notes = yaml.safe_load(shown.stdout)["notes"]
     assert "Check that protection works after this upgrade" in notes
     assert ("If you rebuilt that image, give it a new tag" in notes) is told
-    assert (f"Its pods run {IMAGE}:0.1.0." in notes) is told
+    assert (f"Its pods run {IMAGE}:{VERSION}." in notes) is told
 
 
 def test_notes_say_whether_the_decision_log_outlasts_its_pods(chart: Chart) -> None:

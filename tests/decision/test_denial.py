@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.names import MANUAL
 from countersign.api.types import Losses, Meta, Target
 from countersign.decision import denial
 from countersign.decision.advice import DenialAdvice
@@ -222,7 +223,7 @@ def test_denial_suggests_break_glass_if_too_few_reviewers_can_approve():
         evaluate_change_request(REQUEST, build_snapshot(build_person("bob")), NOW),
     ).message
     assert "Who can approve: bob." in message
-    assert "use break-glass (docs/breaking-glass.md)" in message
+    assert f"use break-glass ({MANUAL}breaking-glass.md)" in message
     assert (
         "use break-glass"
         not in denial.deny_pending_approval(build_denial_context(HUMAN), REQUEST, STATE).message

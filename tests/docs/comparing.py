@@ -8,7 +8,7 @@ from collections.abc import Sequence
 _ANY = "..."
 _MONTH = "(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)[a-z]*"
 _WEEKDAY = "(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*"
-# What differs from one run to the next. Lines are joined first, because a longer date or age moves
+# What differs between runs or releases. Lines are joined first, because a longer date or age moves
 # the line breaks and the columns.
 _VOLATILE = (
     (re.compile(r"\s+"), " "),
@@ -17,6 +17,8 @@ _VOLATILE = (
     (re.compile(r"SHA256:[\w+/]{43}"), "FINGERPRINT"),
     (re.compile(r"AAAA[\w+/]{40,}=*"), "KEY"),
     (re.compile(r"(?<=-)[0-9a-f]{8}(?:[0-9a-f]{4})?\b"), "ID"),
+    (re.compile(r"https://github\.com/\S+/blob/HEAD/(?=docs/)"), ""),
+    (re.compile(r"(?<=Countersign )\d+\.\d+\.\d+\S*"), "VERSION"),
     (re.compile(r"https://127\.0\.0\.1:\d+"), "SERVER"),
     (re.compile(rf"{_WEEKDAY} {_MONTH} \d+ \d\d:\d\d:\d\d \d{{4}}"), "TIME"),
     (re.compile(r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z?)?"), "TIME"),

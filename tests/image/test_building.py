@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from tests.chart.rendering import VERSION
 from tests.controlplane.paths import ROOT
 
 DOCKER = """#!/bin/sh
@@ -47,6 +48,6 @@ def test_changed_source_gets_a_different_image_tag(tmp_path: Path) -> None:
     with (tmp_path / "controller/countersign/decision/decide.py").open("a") as code:
         code.write("# changed\n")
     assert first == again != build(tmp_path, repository)
-    assert first.startswith(f"{repository}:0.")
+    assert first.startswith(f"{repository}:{VERSION}-")
     assert first in (tmp_path / "tagged").read_text()
     assert build(tmp_path, f"{repository}:mine") == f"{repository}:mine"

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 import pytest
 import yaml
 
+from countersign.api.names import MANUAL
 from countersign.cli.commands import doctor
 from countersign.cli.commands.doctor import Finding, FindingState, collect_findings
 from countersign.cli.commands.doctor_output import show_findings
@@ -377,7 +378,7 @@ def test_doctor_does_not_warn_about_agent_permissions_that_only_indirectly_allow
     assert {finding.state for finding in findings} == {FindingState.OK}
     [said] = [message for message in get_messages(findings, FindingState.OK) if "bypass" in message]
     assert said.endswith(
-        "Permissions for everyday work allow these indirect ones: CanEnterPods (docs/posture.md#direct-and-indirect-bypasses)."
+        f"Permissions for everyday work allow these indirect ones: CanEnterPods ({MANUAL}posture.md#direct-and-indirect-bypasses)."
     )
 
 

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import pytest
 
-from countersign.api.names import LABEL_PROTECTED
+from countersign.api.names import LABEL_PROTECTED, MANUAL
 from countersign.api.types import Meta, ProtectFrom, Registration, ReviewerKey, Selector
 from countersign.kube.api import ApiError
 from countersign.operator.protection.reconciler import (
@@ -278,7 +278,9 @@ class TestApplyingThePlan:
             "TooFewReviewers",
             "default",
         )
-        assert "An administrator must use break-glass (docs/breaking-glass.md)" in event["message"]
+        assert (
+            f"An administrator must use break-glass ({MANUAL}breaking-glass.md)" in event["message"]
+        )
 
     def test_agent_is_reported_as_restricted_once_its_admission_policies_are_loaded(
         self, story, operator
