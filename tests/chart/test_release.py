@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from countersign.api.names import HOME
 from tests.chart.rendering import Chart
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_page
@@ -50,18 +51,21 @@ def test_release_script_replaces_the_organisation_placeholder_with_the_repositor
 ) -> None:
     shutil.copytree(ROOT / ".github", tmp_path / ".github")
     shutil.copytree(ROOT / "charts", tmp_path / "charts")
+    # This checkout may name its owner already.
+    page = tmp_path / "charts/page.md"
+    page.write_text("https://github.com/ORGANISATION/countersign ghcr.io/ORGANISATION/charts")
     subprocess.run([tmp_path / ".github/name-owner", "Acme-Inc/guards"], check=True)
-    chart, readme = (tmp_path / "charts/countersign" / name for name in ("Chart.yaml", "README.md"))
-    assert yaml.safe_load(chart.read_text())["home"] == "https://github.com/Acme-Inc/guards"
-    assert "oci://ghcr.io/acme-inc/charts/countersign " in readme.read_text()
-    assert "/ORGANISATION" not in chart.read_text() + readme.read_text()
+    assert page.read_text() == "https://github.com/Acme-Inc/guards ghcr.io/acme-inc/charts"
+    for name in ("Chart.yaml", "README.md"):
+        assert "/ORGANISATION" not in (tmp_path / "charts/countersign" / name).read_text()
 
 
 def test_chart_metadata_and_readme_link_to_existing_files() -> None:
     text = "".join(
         (ROOT / "charts/countersign" / name).read_text() for name in ("Chart.yaml", "README.md")
     )
-    linked = re.findall(r"/ORGANISATION/countersign/(?:blob/)?HEAD/([\w./-]+)(?:#([\w-]+))?", text)
+    repository = re.escape(HOME.removeprefix("https://github.com"))
+    linked = re.findall(rf"{repository}/(?:blob/)?HEAD/([\w./-]+)(?:#([\w-]+))?", text)
     assert linked
     assert not [file for file, _ in linked if not (ROOT / file).is_file()]
     assert not [
@@ -90,6 +94,24 @@ def test_krew_manifest_lists_an_archive_for_each_platform(tmp_path: Path) -> Non
     assert (mac["bin"], windows["bin"]) == ("kubectl-countersign", "kubectl-countersign.exe")
 
 
+def test_plugin_archive_has_copies_instead_of_the_links_that_krew_rejects(tmp_path: Path) -> None:
+    """The symbolic links are those of Python's framework on macOS."""
+    framework = tmp_path / "plugin/Python.framework"
+    program = framework / "Versions/3.11/Python"
+    program.parent.mkdir(parents=True)
+    program.write_text("program")
+    program.chmod(0o755)
+    (framework / "Versions/Current").symlink_to("3.11")
+    (framework / "Python").symlink_to("Versions/Current/Python")
+    (framework / "hard").hardlink_to(program)
+    file = tmp_path / "plugin.tar.gz"
+    subprocess.run([ROOT / ".github/pack-plugin", tmp_path / "plugin", file], check=True)
+    with tarfile.open(file) as archive:
+        files = [member for member in archive if not member.isdir()]
+    assert len(files) == 4
+    assert all(member.isfile() and member.size and member.mode & 0o100 for member in files)
+
+
 def package_chart(chart: Chart, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "PATH": f"{chart.helm.parent}:{os.environ['PATH']}"}
     command = [str(ROOT / "deploy/package-chart"), str(folder), *arguments]
@@ -113,6 +135,9 @@ def test_packaged_chart_references_the_image_by_digest(chart: Chart, tmp_path: P
         for container in obj["spec"]["template"]["spec"]["containers"]
     }
     assert images == {f"{REPOSITORY}@{DIGEST}"}
+    definition = yaml.safe_load(subprocess.check_output([chart.helm, "show", "chart", file]))
+    for_artifact_hub = yaml.safe_load(definition["annotations"]["artifacthub.io/images"])
+    assert {each["image"] for each in for_artifact_hub} == images
     with tarfile.open(file) as archive:
         here = {
             str(path.relative_to(ROOT / "charts"))
