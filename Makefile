@@ -18,6 +18,7 @@ PIP := $(PY) -m pip install --quiet --disable-pip-version-check
 install = $(VENV)/bin/uv pip install --quiet --python $(PY) $(1) || $(PIP) $(1)
 # Named by what they are not, so that no new suite is forgotten.
 ON_A_CLUSTER := tests/e2e tests/jailbreak
+NOT_UNIT := $(ON_A_CLUSTER) tests/release
 # As many processes as cores. PYTEST_ARGS='-k name -x' and the like; with '-n 0' there is one process, for a debugger.
 UNIT := $(PYTEST) -n auto --dist worksteal --timeout 120 $(PYTEST_ARGS)
 # pytest-xdist deals the tests out to three workers, each with a control plane of its own: they mostly wait. Of kind clusters there is one.
@@ -29,7 +30,7 @@ TESTS ?= tests/e2e
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
+.PHONY: help quick venv generate schemas lint format types imports browser unit fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds dist test-dist test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -40,7 +41,7 @@ help: ## This list
 # The tests of a folder of the package are in the folder of tests with its name. Those of the chart and of the docs read all of either.
 CHANGED = { git diff --name-only HEAD~1; git ls-files --others --exclude-standard; } | \
 	sed -nE 's,^(controller/countersign|tests)/([a-z_]+)/.*,tests/\2,p; s,^(charts|docs)/.*,tests/chart\ntests/docs,p' | \
-	sort -u | grep -v $(addprefix -e ,$(ON_A_CLUSTER)) | while read -r folder; do ls $$folder/test_*.py 2>/dev/null; done
+	sort -u | grep -v $(addprefix -e ,$(NOT_UNIT)) | while read -r folder; do ls $$folder/test_*.py 2>/dev/null; done
 
 quick: venv ## Lint, types, and the tests of the folders that you changed: within a minute, mostly
 	@$(RUN) ruff check --quiet && $(RUN) ruff format --check --quiet
@@ -104,7 +105,7 @@ browser: venv
 	-@$(RUN) tests.browser.chromium
 
 unit: browser ## Everything that needs no cluster
-	$(UNIT) tests $(addprefix --ignore=,$(ON_A_CLUSTER))
+	$(UNIT) tests $(addprefix --ignore=,$(NOT_UNIT))
 
 fuzz: venv ## Chance against the core and the readers; SECONDS=60 for all of them
 	$(RUN) tests.fuzz --seconds $(SECONDS)
@@ -143,6 +144,12 @@ chaos: venv ## What breaks costs agents a retry and people nothing: kind, 3 node
 
 compare-builds: venv ## Checks that two builds of the image give the same bytes (needs Docker)
 	$(ISOLATE) deploy/compare-builds
+
+dist: venv ## The files of a release in dist/: image, chart, wheel, and the plugin for krew (needs Docker)
+	$(RUN) tests.release
+
+test-dist: dist ## Installs those files on a kind cluster, and tests the main job with them
+	$(PYTEST) --timeout 900 $(PYTEST_ARGS) tests/release
 
 # What is quick comes first, and the first failure ends it.
 test: lint types imports unit essential ## What a contributor runs: lint, types, unit tests, and on a real API server the main job and the chief attacks

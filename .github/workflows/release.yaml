@@ -45,8 +45,31 @@ jobs:
     permissions:
       contents: read
 
-  image:
+  # The suite `dist` again, because the commit may not name its owner. The wheel is published as it is. The image is built
+  # anew for both processors, the chart around its digest, and the plugin's archive on each platform.
+  dist:
+    name: the files of the release work on kind
     needs: [version, test]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: .github/name-owner "$GITHUB_REPOSITORY"
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with: {python-version: "3.11"}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: "1.26", cache: false}
+      - name: Use our own kind
+        run: sudo rm -f "$(command -v kind)"
+      - run: make test-dist
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: {name: wheel, path: dist/*.whl, if-no-files-found: error}
+
+  image:
+    needs: [version, dist]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     env:
@@ -164,14 +187,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - run: .github/name-owner "$GITHUB_REPOSITORY"
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
-      - name: Build the plugin, and try it where nothing else is
-        run: |
-          pip wheel --no-deps --wheel-dir dist .
-          python -m venv "$RUNNER_TEMP/empty"
-          "$RUNNER_TEMP/empty/bin/pip" install --quiet dist/*.whl
-          "$RUNNER_TEMP/empty/bin/kubectl-countersign" --help
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {name: wheel, path: dist}
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with: {subject-path: dist/*}
       - name: Release
@@ -216,6 +233,16 @@ jobs:
         with: {python-version: "3.11"}
       - run: python .github/name-owner "$GITHUB_REPOSITORY"
       - run: .github/bundle-plugin
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: "1.26", cache: false}
+      - name: Install it with krew, and start it
+        env:
+          KREW_NO_UPGRADE_CHECK: "1"
+        run: |
+          go -C tests/controlplane/tools/krew build -buildvcs=false -o ../../../../build/ sigs.k8s.io/krew/cmd/krew
+          .github/krew-manifest dist >build/countersign.yaml
+          KREW_ROOT=build/krew-root build/krew install --manifest build/countersign.yaml --archive dist/*.tar.gz
+          build/krew-root/bin/kubectl-countersign version --client
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: "plugin-${{ runner.os }}-${{ runner.arch }}", path: dist}
 

@@ -29,6 +29,7 @@ jobs:
           - attacks-1.34
           - kind
           - image
+          - dist
           - chaos
           - conformance
           - fuzz

@@ -96,6 +96,7 @@ KUBERNETES = Module(
 HELM = Module("helm", (Tool("helm", "helm.sh/helm/v4/cmd/helm"), Tool("kind", "sigs.k8s.io/kind")))
 CONFORMANCE = Module("conformance", (Tool("e2e.test", "k8s.io/kubernetes/test/e2e", STAMPED),))
 FLUX = Module("flux", (Tool("kustomize-controller", "github.com/fluxcd/kustomize-controller"),))
+KREW = Module("krew", (Tool("krew", "sigs.k8s.io/krew/cmd/krew"),))
 FOREIGN_CRDS = Module("crds", ())
 _FOREIGN_CRD_FILES = {
     "github.com/fluxcd/helm-controller": "config/crd/bases/helm.toolkit.fluxcd.io_helmreleases.yaml",
@@ -193,6 +194,10 @@ def ensure_flux(progress: Progress) -> None:
     folder = _download_source(FLUX, FLUX.tools[0].package, progress)
     [source] = folder.glob("config/crd/bases/*.yaml")
     write_atomically(definition, source.read_text())
+
+
+def ensure_krew(progress: Progress) -> Path:
+    return _ensure_module_built(KREW, list(KREW.tools), progress)["krew"]
 
 
 def get_foreign_crds_file() -> Path:

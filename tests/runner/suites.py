@@ -19,6 +19,7 @@ _SUITES = {
     "attacks-1.34": f"jailbreak KUBECONFIG= {_ON_1_34} NIGHTLY=",
     "kind": "test-kind NIGHTLY=all",
     "image": "compare-builds",
+    "dist": "test-dist",
     "chaos": "chaos",
     "conformance": f"conformance {_ON_1_36}",
     "fuzz": "fuzz SECONDS=120",
