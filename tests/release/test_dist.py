@@ -123,7 +123,7 @@ def test_agent_deletes_a_namespace_only_after_an_approval_with_the_plugin(
     installed.api.wait_gone(path("namespaces", namespace))
     installed.wait_for(name, "Executed")
     waiting.until(
-        lambda: name in run_as(alice, "kubectl countersign log show --stored"),
+        lambda: name in alice.run("kubectl countersign log show --stored").text,
         f"the stored log was to show {name}",
         timeout=120,
         pause=2,

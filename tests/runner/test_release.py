@@ -80,17 +80,27 @@ def test_tests_that_every_suite_skipped_or_deselected_are_found(checkout):
     assert checkout.release.list_tests_that_never_ran(TWO, ["a", "b", "c", "d"]) == ["c", "d"]
 
 
+def load_jobs(name):
+    return yaml.safe_load((ROOT / ".github/workflows" / name).read_text())["jobs"]
+
+
+def waits_for(jobs, name, earlier):
+    needs = jobs[name].get("needs", [])
+    if isinstance(needs, str):
+        needs = [needs]
+    return earlier in needs or any(waits_for(jobs, each, earlier) for each in needs)
+
+
 def test_release_workflow_waits_for_the_same_suites():
-    def load_jobs(name):
-        return yaml.safe_load((ROOT / ".github/workflows" / name).read_text())["jobs"]
-
-    def waits_for_suites(name):
-        needs = jobs[name].get("needs", [])
-        if isinstance(needs, str):
-            needs = [needs]
-        is_suites = jobs[name].get("uses") == "./.github/workflows/suites.yaml"
-        return is_suites or any(map(waits_for_suites, needs))
-
     jobs = load_jobs("release.yaml")
+    assert jobs["test"]["uses"] == "./.github/workflows/suites.yaml"
     assert load_jobs("suites.yaml")["suite"]["strategy"]["matrix"]["suite"] == list(SUITES)
-    assert [name for name in jobs if not waits_for_suites(name)] == ["version"]
+    assert [name for name in jobs if not waits_for(jobs, name, "test")] == ["version", "test"]
+
+
+def test_release_workflow_publishes_only_after_it_has_installed_its_files():
+    jobs = load_jobs("release.yaml")
+    assert {"run": "make test-dist"} in jobs["dist"]["steps"]
+    publishing = [name for name, job in jobs.items() if "write" in job["permissions"].values()]
+    assert publishing
+    assert [name for name in publishing if not waits_for(jobs, name, "dist")] == []
