@@ -7,7 +7,7 @@ nodes:
   - hostPath: tests/controlplane/audit-policy.yaml
     containerPath: /etc/kubernetes/audit/policy.yaml
     readOnly: true
-  # Whom the API server asks for authorization; it reads the folder's authorization.yaml again when it changes (docs/authorizer.md).
+  # Whom the API server asks for authorization; it reads the folder's authorization.yaml again when it changes (docs/security/authorizer.md).
   - hostPath: tests/controlplane/authorization
     containerPath: /etc/kubernetes/countersign
 kubeadmConfigPatches:

@@ -50,35 +50,6 @@ html_theme_options = {
 }
 
 _LINK = re.compile(r"\[([^\]]+)\]\(([^)#:]+)\.md\)")
-_LINK_TO_SECTION = re.compile(r"\]\(([^)#:]+\.md)?#([\w-]+)\)")
-_HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
-
-
-def resolve_anchor(text: str, anchor: str) -> str:
-    """The anchor of the heading that an invisible `<a id>` in `text` belongs to.
-
-    That is the heading directly below it, or else the one above it. Any other anchor is returned
-    unchanged.
-    """
-    before, found, after = text.partition(f'<a id="{anchor}"></a>')
-    if not found:
-        return anchor
-    below = re.match(r'(?:<a id="[\w-]+"></a>)*\s+#+ (.+)', after)
-    heading = below[1] if below else _HEADING.findall(before)[-1]
-    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
-
-
-def _resolve_links(app: "Sphinx", page: str, source: list[str]) -> None:
-    """Browsers find an `<a id>`, but Sphinx accepts links only to headings."""
-    here = Path(app.srcdir, f"{page}.md")
-
-    def resolve(link: re.Match[str]) -> str:
-        target = here.parent / link[1] if link[1] else here
-        if not target.is_file():
-            return link[0]  # Sphinx reports it
-        return f"]({link[1] or ''}#{resolve_anchor(target.read_text(), link[2])})"
-
-    source[0] = _LINK_TO_SECTION.sub(resolve, source[0])
 
 
 def navigation(page: str, text: str) -> dict[str, dict[str, str]]:
@@ -134,7 +105,6 @@ def _console() -> Any:
 
 def setup(app: "Sphinx") -> None:
     app.add_lexer("console", _console())
-    app.connect("source-read", _resolve_links)
     app.connect("source-read", _add_navigation)
     app.connect("env-check-consistency", _unlisted)
     app.connect("build-finished", _begin)

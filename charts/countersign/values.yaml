@@ -4,7 +4,7 @@
 # The cluster's display name, such as prod-eu-1. Reviewers see it in every change request.
 clusterName: ""
 
-# The container image of all components (docs/install.md).
+# The container image of all components (docs/installation/install.md).
 image:
   # Your image, such as registry.example.com/countersign. A released chart sets its own image here, with its digest.
   repository: ""
@@ -21,23 +21,23 @@ imagePullSecrets: []
 # Labels for everything that the chart creates.
 commonLabels: {}
 
-# standard or hardened. hardened also stops agents from emptying protected namespaces, which blocks some ordinary work (docs/profiles.md).
+# standard or hardened. hardened also stops agents from emptying protected namespaces, which blocks some ordinary work (docs/security/hardened-profile.md).
 profile: standard
 
-# Whether a FlowSchema blocks agents' writes to admission policies. The value "profile" enables it only in the hardened profile (docs/profiles.md).
+# Whether a FlowSchema blocks agents' writes to admission policies. The value "profile" enables it only in the hardened profile (docs/security/hardened-profile.md).
 policyJail: profile
 
 # If somebody tampers with Countersign's admission policies or webhook configuration, deny all protected changes by agents until people end the
-# lockdown (docs/breaking-glass.md).
+# lockdown (docs/operations/break-glass.md).
 lockdownAfterTampering: false
 
-# Creates separate webhook entries for Countersign's own namespace. DigitalOcean's upgrade check requires this (docs/clusters.md).
+# Creates separate webhook entries for Countersign's own namespace. DigitalOcean's upgrade check requires this (docs/installation/supported-clusters.md).
 splitWebhooks: false
 
-# How long in advance break-glass must be announced. During break-glass, people need no approval for one hour (docs/breaking-glass.md).
+# How long in advance break-glass must be announced. During break-glass, people need no approval for one hour (docs/operations/break-glass.md).
 glassAhead: 5m
 
-# Records the previous version of what agents delete or change, so that people can undo it (docs/undo.md).
+# Records the previous version of what agents delete or change, so that people can undo it (docs/operations/undo.md).
 history:
   # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
@@ -47,7 +47,7 @@ history:
   # not create.
   secrets: true
 
-# The copy of the decision log that the cluster stores for up to 30 days (docs/decision-log.md).
+# The copy of the decision log that the cluster stores for up to 30 days (docs/reference/decision-log.md).
 decisionLog:
   # Whether to store it. The log is written to standard output either way.
   stored: true
@@ -55,7 +55,7 @@ decisionLog:
   sizeMiB: 16
 
 # An authorization webhook that denies agents what admission control cannot see, such as impersonation. You must be able to configure the API server
-# (docs/authorizer.md).
+# (docs/security/authorizer.md).
 authorizer:
   # Enables the authorizer, and writes the API server's two configuration files into the ConfigMap countersign-authorizer.
   enabled: false
@@ -65,7 +65,7 @@ authorizer:
   folder: /etc/kubernetes/countersign
 
 # A policy file for the API server's host that stops everybody from changing or deleting Countersign's admission policies and webhook configuration
-# (docs/static-manifest.md).
+# (docs/security/static-manifest.md).
 staticManifest:
   # Writes the two files for the API server's host into the ConfigMap countersign-static-manifest.
   enabled: false
@@ -80,14 +80,14 @@ coolOff: 1h
 keepEnded: 7d
 # The maximum number of pending change requests per requester. A reviewer can approve up to 100 at once.
 maxOpenRequests: 100
-# Makes the webhook require a client certificate. Configure your API servers first, or all protected changes are denied (docs/webhook-hardening.md).
+# Makes the webhook require a client certificate. Configure your API servers first, or all protected changes are denied (docs/security/restrict-webhook-access.md).
 apiServerClient:
   # The CA of the client certificate, as PEM. "" requires no certificate.
   ca: ""
   # The accepted common names of the client certificate. Required if a CA is set.
   commonNames: []
 # Whether the operator issues the webhook's certificate. If false, you or cert-manager must fill the Secret countersign-webhook-tls
-# (docs/certificates.md).
+# (docs/operations/webhook-certificate.md).
 ownCertificate: true
 # Restricts the traffic of Countersign's pods. By default, any source can reach their ports.
 networkPolicy:
@@ -125,13 +125,13 @@ webhook:
     maxReplicas: 5
     # The target CPU usage, in percent of the requested CPU.
     targetCPUUtilizationPercentage: 70
-  # The defaults suffice for about ten thousand namespaces (docs/operations.md). Set no CPU limit, because throttling would delay the API server.
+  # The defaults suffice for about ten thousand namespaces (docs/installation/high-availability.md). Set no CPU limit, because throttling would delay the API server.
   resources:
     requests: {cpu: 100m, memory: 96Mi}
     limits: {memory: 256Mi}
-  # The port on which the webhook's pods listen (docs/clusters.md).
+  # The port on which the webhook's pods listen (docs/installation/supported-clusters.md).
   port: 8443
-  # Uses the nodes' network. Enable it if the API server cannot reach pod addresses (docs/clusters.md).
+  # Uses the nodes' network. Enable it if the API server cannot reach pod addresses (docs/installation/supported-clusters.md).
   hostNetwork: false
   # The pods' PriorityClass. The default stops agents' pods from preempting them.
   priorityClassName: system-cluster-critical
@@ -143,7 +143,7 @@ webhook:
   affinity: {}
   # Replaces the chart's own constraints, which prefer different zones and nodes. An entry without a labelSelector counts the pods of one rollout.
   topologySpreadConstraints: []
-  # Limits how many pods a node drain may evict at once (docs/high-availability.md).
+  # Limits how many pods a node drain may evict at once (docs/installation/high-availability.md).
   podDisruptionBudget:
     # Whether to create the PodDisruptionBudget. A single replica never gets one.
     enabled: true
@@ -153,7 +153,7 @@ webhook:
     minAvailable: 0
   # Labels for the pods. The defaults disable Istio injection.
   podLabels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none}
-  # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/clusters.md.
+  # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/installation/supported-clusters.md.
   podAnnotations: {linkerd.io/inject: disabled}
 
 # The operator, which maintains admission policies, the webhook configuration, labels, status and certificates.
@@ -174,7 +174,7 @@ operator:
   affinity: {}
   # Replaces the chart's own constraints, which prefer different zones and nodes. An entry without a labelSelector counts the pods of one rollout.
   topologySpreadConstraints: []
-  # Limits how many pods a node drain may evict at once (docs/high-availability.md).
+  # Limits how many pods a node drain may evict at once (docs/installation/high-availability.md).
   podDisruptionBudget:
     # Whether to create the PodDisruptionBudget. A single replica never gets one.
     enabled: true
@@ -184,12 +184,12 @@ operator:
     minAvailable: 0
   # Labels for the pods. The defaults disable Istio injection.
   podLabels: {sidecar.istio.io/inject: "false", istio.io/dataplane-mode: none}
-  # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/clusters.md.
+  # Annotations for the pods. The default disables Linkerd injection. For other meshes, see docs/installation/supported-clusters.md.
   podAnnotations: {linkerd.io/inject: disabled}
-  # Additional environment variables, such as HTTPS_PROXY for notifications (docs/notifications.md).
+  # Additional environment variables, such as HTTPS_PROXY for notifications (docs/administration/notify-reviewers.md).
   extraEnv: []
 
-# The web UI, in which reviewers read change requests and approve them with a passkey (docs/page.md).
+# The web UI, in which reviewers read change requests and approve them with a passkey (docs/administration/set-up-web-ui.md).
 page:
   # The web UI's host name, such as countersign.example.com. "" disables the web UI. You provide the Ingress and TLS. Passkeys work only for this
   # name.
@@ -212,7 +212,7 @@ page:
   affinity: {}
   # Replaces the chart's own constraints, which prefer different zones and nodes. An entry without a labelSelector counts the pods of one rollout.
   topologySpreadConstraints: []
-  # Limits how many pods a node drain may evict at once (docs/high-availability.md).
+  # Limits how many pods a node drain may evict at once (docs/installation/high-availability.md).
   podDisruptionBudget:
     # Whether to create the PodDisruptionBudget. A single replica never gets one.
     enabled: true
@@ -235,7 +235,7 @@ podMonitor:
   interval: 30s
   # How Prometheus verifies the webhook's certificate. {} uses the Secret countersign-webhook-tls.
   tlsConfig: {}
-# The alerts of docs/operations.md, as a PrometheusRule.
+# The alerts, as a PrometheusRule (docs/reference/alerts-and-metrics.md).
 prometheusRule:
   # Whether to create the PrometheusRule. This needs the Prometheus operator.
   enabled: false
@@ -245,7 +245,7 @@ prometheusRule:
   ownScraping: false
   # The URL of your copy of docs/, for each alert's runbook_url. A released chart does not need it.
   docsUrl: ""
-# A Grafana dashboard, as a ConfigMap for Grafana's sidecar (docs/operations.md).
+# A Grafana dashboard, as a ConfigMap for Grafana's sidecar (docs/operations/monitor.md).
 grafanaDashboard:
   # Whether to create the ConfigMap. The dashboard needs the metrics, which podMonitor.enabled collects.
   enabled: false
@@ -259,7 +259,7 @@ grafanaDashboard:
 # The ProtectedEnvironment `default`. Other environments can add protection, but never remove it.
 default:
   # Enforce denies protected changes until they are approved. Audit allows and records them, but the agent rules that protect data and Countersign
-  # itself still deny (docs/trying.md).
+  # itself still deny (docs/installation/roll-out-gradually.md).
   mode: Enforce
   # Whose changes require approval. Agents: only registered agents. People: also humans. Everyone: also ServiceAccounts, but never built-in
   # controllers.
@@ -270,7 +270,7 @@ default:
   exclude: []
   # Identities that need no approval, even to register Reviewers: [{kind: ServiceAccount, namespace: flux-system, name: kustomize-controller}].
   except: []
-  # Exempts well-known deployers and storage drivers (docs/trying.md). Ignored while protectFrom is Agents.
+  # Exempts well-known deployers and storage drivers (docs/installation/roll-out-gradually.md). Ignored while protectFrom is Agents.
   presets: []
   # Which deletions require approval. Data: namespaces, and objects that hold or own data. Everything: also workloads, Services, Ingresses and
   # Gateways.
@@ -278,12 +278,12 @@ default:
   # For how long people and agents may delete what they created without approval, unless that also deletes somebody else's objects. "" means never.
   ownWork: 24h
   # Whether people may confirm their own changes by touching a key, instead of asking a reviewer. Needs protectFrom People or Everyone
-  # (docs/how-to.md).
+  # (docs/administration/choose-protection.md).
   peopleConfirm: false
   # For how long kubectl countersign undo can restore agents' changes and approved deletions. 0s retains nothing.
   keepDeleted: 168h
   # OnApproval retains the volumes of approved deletions and of own work. Always retains every bound volume in advance, so that its disk stays for
-  # keepDeleted whoever deletes its PVC (docs/undo.md).
+  # keepDeleted whoever deletes its PVC (docs/operations/undo.md).
   retainVolumes: OnApproval
   # StorageClasses whose volumes retainVolumes: Always leaves out.
   excludedStorageClasses: []
@@ -297,13 +297,13 @@ default:
     hardwareKeysOnly: false
     # For how long after approval the change can be made.
     useWithin: 1h
-  # Additional kinds whose deletion requires approval. The webhook needs permission to read them (docs/how-to.md).
+  # Additional kinds whose deletion requires approval. The webhook needs permission to read them (docs/administration/choose-protection.md).
   resources: []
   # Closed makes registering a Reviewer require approval, permanently. With "", the operator closes registration after the first approved change, once
   # there are enough reviewers.
   registration: ""
 
-# A second ProtectedEnvironment in Audit mode. It records whom a stricter default.protectFrom would deny (docs/trying.md).
+# A second ProtectedEnvironment in Audit mode. It records whom a stricter default.protectFrom would deny (docs/installation/roll-out-gradually.md).
 trial:
   # The protectFrom to try; "" creates no trial. While default.protect is Data, Agents records what protect: Everything would deny.
   protectFrom: ""

@@ -21,7 +21,7 @@ metadata:
     app.kubernetes.io/part-of: countersign
     pod-security.kubernetes.io/enforce: restricted
 ---
-# What agents delete and change is kept here (docs/undo.md). It outlives the release, as kept volumes do.
+# What agents delete and change is kept here (docs/operations/undo.md). It outlives the release, as kept volumes do.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -210,7 +210,7 @@ rules:
 - {apiGroups: [velero.io], resources: [backups, restores], verbs: [list]}
 ---
 # For agents: broad, so that Countersign and not RBAC is what holds back the few things that need a signature, but without any right that
-# opens a direct bypass (docs/posture.md). Kinds of other API groups are added by a ClusterRole of yours
+# opens a direct bypass (docs/security/check-for-bypasses.md). Kinds of other API groups are added by a ClusterRole of yours
 # with the label below.
 # These roles outlive the release: agents go on working while Countersign is away.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -659,7 +659,7 @@ rules:
   verbs: [get, list, watch]
 - {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, watch]}
 ---
-# For those who run agents: they say who is one, and whose. Taking an identity away again is held back as docs/rules.md says.
+# For those who run agents: they say who is one, and whose. Taking an identity away again is held back as docs/reference/decision-rules.md says.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -683,7 +683,7 @@ rules:
   resources: [changerequests]
   verbs: [patch]
 ---
-# For people on call who may do without signatures for an hour, announced and told to everybody (docs/breaking-glass.md). They then register
+# For people on call who may do without signatures for an hour, announced and told to everybody (docs/operations/break-glass.md). They then register
 # new reviewers with `kubectl countersign add`, which binds these to countersign-reviewer: nobody binds a role with more rights than their own.
 # Nobody is bound to it; cluster-admin can do it anyway.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -715,7 +715,7 @@ rules:
   resources: [clusterrolebindings]
   verbs: [get, create]
 ---
-# For people on call and alerting systems: `suspend`, and nothing else (docs/suspend.md).
+# For people on call and alerting systems: `suspend`, and nothing else (docs/operations/suspend-an-agent.md).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -738,7 +738,7 @@ rules:
 - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
 - {apiGroups: [flowcontrol.apiserver.k8s.io], resources: [flowschemas], resourceNames: [countersign-jail], verbs: [get]}
 ---
-# For people on call: `undo` in the namespaces where a RoleBinding grants it (docs/undo.md). It is a subset of `edit`.
+# For people on call: `undo` in the namespaces where a RoleBinding grants it (docs/operations/undo.md). It is a subset of `edit`.
 # It deletes nothing, because its holder cannot save objects in the history first. They also need countersign-history-reader.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -779,7 +779,7 @@ rules:
 # To see which steps would give an agent more permissions.
 - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
 ---
-# `suspend`, `changes`, and `undo` of all but Secrets, roles, bindings and custom resources, in all namespaces (docs/undo.md). Nobody is bound to it.
+# `suspend`, `changes`, and `undo` of all but Secrets, roles, bindings and custom resources, in all namespaces (docs/operations/undo.md). Nobody is bound to it.
 # It amounts to cluster-admin, because it creates workloads in Countersign's namespace too. Prefer the roles above.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -1469,7 +1469,7 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-      # Whom to tell of change requests; nobody until you create the Secret (docs/notifications.md).
+      # Whom to tell of change requests; nobody until you create the Secret (docs/administration/notify-reviewers.md).
       volumes:
       - name: notifications
         secret: {secretName: countersign-notifications, optional: true}

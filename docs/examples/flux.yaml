@@ -1,4 +1,4 @@
-# Installs Countersign with Flux. docs/gitops.md explains the settings.
+# Installs Countersign with Flux. docs/installation/flux-or-argo-cd.md explains the settings.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:

@@ -1,4 +1,4 @@
-# The application that the tutorial protects (docs/tutorial.md).
+# The application that the tutorial protects (docs/introduction/tutorial.md).
 apiVersion: v1
 kind: Namespace
 metadata:

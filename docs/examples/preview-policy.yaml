@@ -1,4 +1,4 @@
-# Lets the agent `previewer` write only in the namespaces `preview-*` and `storefront` (docs/previews.md).
+# Lets the agent `previewer` write only in the namespaces `preview-*` and `storefront` (docs/agents/preview-namespaces.md).
 # Apply it before preview-role.yaml, and delete it last: without it, that role allows writes in every namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -1,4 +1,4 @@
-# Lets the agent `previewer` create namespaces and deploy into them (docs/previews.md).
+# Lets the agent `previewer` create namespaces and deploy into them (docs/agents/preview-namespaces.md).
 # These permissions apply in EVERY namespace. Only preview-policy.yaml limits the writes, so apply that first.
 # Add no Secrets, roles, bindings or exec: the policy cannot limit reads, and the others lead to credentials that it does not match.
 apiVersion: rbac.authorization.k8s.io/v1

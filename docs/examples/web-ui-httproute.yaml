@@ -1,4 +1,4 @@
-# Publishes the web UI through a Gateway (docs/page.md). The host name is the Helm value page.host.
+# Publishes the web UI through a Gateway (docs/administration/set-up-web-ui.md). The host name is the Helm value page.host.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

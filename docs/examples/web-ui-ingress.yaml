@@ -1,4 +1,4 @@
-# Publishes the web UI through an ingress controller (docs/page.md). The host is the Helm value page.host.
+# Publishes the web UI through an ingress controller (docs/administration/set-up-web-ui.md). The host is the Helm value page.host.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

@@ -3,7 +3,7 @@ something new is in force, what everybody else pays.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
 `tamper`, `history`, `volumes` and `stored-log`. It fails only on a wrong answer, or on a ratio to a baseline from
-the same run. Copy the figures into the tables of docs/performance.md.
+the same run. Copy the figures into the tables of docs/reference/performance.md.
 
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
 all alike. CPU time is disturbed least.

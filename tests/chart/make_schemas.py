@@ -52,7 +52,10 @@ GROUPS: Final = {
     "policy": ("PodDisruptionBudget",),
     "rbac.authorization.k8s.io": ("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"),
     "monitoring.coreos.com": ("PodMonitor", "PrometheusRule", "ServiceMonitor"),
-    "cert-manager.io": ("Certificate", "Issuer"),  # Used by the examples in docs/certificates.md.
+    "cert-manager.io": (
+        "Certificate",
+        "Issuer",
+    ),  # Used by the examples in docs/operations/webhook-certificate.md.
 }
 STABLE: Final = re.compile(r"v[1-9][0-9]*")
 REFERENCE: Final = "#/components/schemas/"

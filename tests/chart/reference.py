@@ -1,4 +1,4 @@
-"""Copies the comments of values.yaml into the schema's descriptions and into docs/values.md.
+"""Copies the comments of values.yaml into the schema's descriptions and into docs/reference/helm-values.md.
 
 Run it with `python -m tests.chart.reference [--check]`. values.yaml and the schema's constraints
 are written by hand. From them, this generates the schema's `description`, `default` and
@@ -7,6 +7,7 @@ are written by hand. From them, this generates the schema's `description`, `defa
 
 import argparse
 import json
+import os
 import re
 import sys
 from collections.abc import Iterator, Mapping
@@ -20,12 +21,12 @@ ROOT: Final = Path(__file__).resolve().parents[2]
 CHART: Final = ROOT / "charts" / "countersign"
 VALUES: Final = CHART / "values.yaml"
 SCHEMA: Final = CHART / "values.schema.json"
-PAGE: Final = ROOT / "docs" / "values.md"
+PAGE: Final = ROOT / "docs/reference/helm-values.md"
 WITHOUT_EFFECT: Final = CHART / "files" / "without-effect.yaml"
 # Helm passes this value to every chart.
 OF_HELM: Final = "global"
 _KEY: Final = re.compile(r"^( *)([A-Za-z][A-Za-z0-9]*):")
-_PAGE_NAMED: Final = re.compile(r"\bdocs/([a-z-]+)\.md\b")
+_PAGE_NAMED: Final = re.compile(r"\bdocs/[a-z/-]+\.md\b")
 _WIDTH: Final = 140
 
 Schema = dict[str, Any]
@@ -35,11 +36,9 @@ _HEAD: Final = """\
 <!-- Generated from charts/countersign/values.yaml and values.schema.json by `make generate`. Do not edit. -->
 # Helm values
 
-<a id="values-of-the-chart"></a>
-
 If you install the chart from a checkout, you must set `image.repository`. Every other value has a default. Helm rejects a misspelt name or an invalid value before it changes anything, and says what is allowed.
 
-Durations are written like `7d`, `1h30m` or `90s`. For the most restrictive settings, start from [`examples/restricted.yaml`](../charts/countersign/examples/restricted.yaml).
+Durations are written like `7d`, `1h30m` or `90s`. For the most restrictive settings, start from [`examples/restricted.yaml`](../../charts/countersign/examples/restricted.yaml).
 """
 
 
@@ -176,7 +175,7 @@ def format_compact_json(tree: Any, indent: int = 0, used: int = 0) -> str:
     return begin + "\n" + ",\n".join(parts) + "\n" + " " * indent + end
 
 
-# ── docs/values.md ────────────────────────────────────────────────────────────────────────────────
+# ── docs/reference/helm-values.md ────────────────────────────────────────────────────────────────────────────────
 
 
 def render_values_page(schema: Schema, values: list[ChartValue]) -> str:
@@ -214,8 +213,14 @@ def _render_values_table(values: list[ChartValue], schema: Schema) -> str:
 
 
 def _link_docs_pages(comment: str) -> str:
-    """Turns the names of docs files in a comment into links."""
-    return _PAGE_NAMED.sub(r"[\1](\1.md)", comment)
+    """Turns the names of docs files in a comment into links that show the pages' titles."""
+
+    def link(name: re.Match[str]) -> str:
+        page = ROOT / name[0]
+        title = page.read_text().partition("\n")[0].removeprefix("# ")
+        return f"[{title}]({os.path.relpath(page, PAGE.parent)})"
+
+    return _PAGE_NAMED.sub(link, comment)
 
 
 def list_enum_choices(node: Schema, schema: Schema) -> list[str]:

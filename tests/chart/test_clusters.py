@@ -1,5 +1,5 @@
 """Tests the chart values that adapt it to different clusters, with valid and invalid input
-(docs/clusters.md).
+(docs/installation/supported-clusters.md).
 """
 
 import re

@@ -13,7 +13,6 @@ import yaml
 from countersign.__main__ import main
 from countersign.api.names import MANUAL
 from tests.chart.rendering import CHART, IMAGE, NAMED, VERSION, Chart
-from tests.docs.pages import load_page
 
 
 def test_notes_show_valid_commands_that_register_two_reviewers(
@@ -93,7 +92,6 @@ def test_upgrade_notes_warn_that_a_rebuilt_image_needs_a_new_tag(
 def test_notes_say_whether_the_decision_log_outlasts_its_pods(chart: Chart) -> None:
     assert "stores up to 30 days of the decision log" in chart.notes()
     assert "lost with its pods" in chart.notes({"decisionLog": {"stored": False}})
-    assert "ship-the-decision-log" in load_page("docs/operations.md").anchors()
 
 
 def test_notes_have_at_most_ten_lines(chart: Chart) -> None:

@@ -1,4 +1,4 @@
-"""Tests that values.yaml, its schema and docs/values.md agree, and that each of them is complete."""
+"""Tests that values.yaml, its schema and docs/reference/helm-values.md agree, and that each of them is complete."""
 
 import json
 import re

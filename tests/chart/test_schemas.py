@@ -21,7 +21,13 @@ from tests.support.objects import build_environment, build_identity
 
 PAGES = [
     load_page(f"docs/{name}.md")
-    for name in ("clusters", "protection", "reviewers", "operations", "high-availability")
+    for name in (
+        "installation/supported-clusters",
+        "installation/high-availability",
+        "administration/choose-protection",
+        "administration/manage-reviewers",
+        "operations/monitor",
+    )
 ]
 CASES: Mapping[str, dict[str, Any]] = {
     "as shipped": {},

@@ -1,4 +1,4 @@
-"""docs/security.md names exactly the permissions, roles and ports that the chart creates."""
+"""docs/security/permissions.md names exactly the permissions, roles and ports that the chart creates."""
 
 import re
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ import pytest
 from tests.chart.rendering import NAMED, Chart, Object
 from tests.docs.pages import load_page
 
-_PAGE = load_page("docs/security.md")
+_PAGE = load_page("docs/security/permissions.md")
 _ALL_FEATURES = {
     **NAMED,
     "authorizer": {"enabled": True},

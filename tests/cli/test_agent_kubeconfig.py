@@ -48,7 +48,7 @@ def test_credential_check_passes_if_the_server_sees_the_agents_username():
                 "…",
                 'getting credentials: plugin "/usr/bin/cat" not allowed: policy set to "DenyAll"',
             ),
-            "kuberc.*docs/agents.md",
+            "kuberc.*docs/agents/register-and-run.md",
             id="the person lets no program log in",
         ),
         pytest.param(KubectlError("EOF", "EOF"), "EOF", id="anything else"),

@@ -1,7 +1,7 @@
 """Extracts Countersign's public interface from the code. `python -m tests.compatibility.offered`
 records what is new.
 
-The record is offered.json. Everything in it must keep working (docs/upgrade.md), so nothing is ever
+The record is offered.json. Everything in it must keep working (docs/reference/compatibility.md), so nothing is ever
 removed from it automatically.
 """
 

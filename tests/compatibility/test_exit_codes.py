@@ -1,4 +1,4 @@
-"""Tests for the exit codes that scripts rely on (docs/upgrade.md).
+"""Tests for the exit codes that scripts rely on (docs/reference/compatibility.md).
 
 Each command's own tests cover its success and failure codes.
 """

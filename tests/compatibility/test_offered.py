@@ -13,7 +13,7 @@ from tests.compatibility.offered import (
     load_recorded_interface,
 )
 
-WHAT_TO_DO = """Main offered this, and people rely on it (docs/upgrade.md):
+WHAT_TO_DO = """Main offered this, and people rely on it (docs/reference/compatibility.md):
 
   {}
 

@@ -241,7 +241,7 @@ class RunningCluster:
 
     def add_static_manifest(self) -> None:
         """Makes the API server load the chart's two static manifest files, as
-        docs/static-manifest.md describes.
+        docs/security/static-manifest.md describes.
         """
         folder = self.paths.state / "policies"
         self.reconfigure(staticManifest={"enabled": True, "folder": str(folder)})
@@ -343,7 +343,7 @@ class RunningCluster:
 
         Waits until its deletions require approval.
         """
-        # Register the agent first, as docs/limits.md advises. Otherwise the operator also compiles
+        # Register the agent first, as docs/introduction/limits.md advises. Otherwise the operator also compiles
         # policies for a privileged ServiceAccount that is not an agent.
         people.create_if_absent(
             self.api, path("agentidentities"), people.identity(name, sponsors=sponsors)

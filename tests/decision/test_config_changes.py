@@ -1,5 +1,5 @@
 """Tests for who needs approval to change an AgentIdentity, Reviewer or ProtectedEnvironment
-(docs/rules.md, Removing protection).
+(docs/reference/decision-rules.md, Removing protection).
 """
 
 from dataclasses import replace

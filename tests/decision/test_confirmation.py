@@ -155,7 +155,7 @@ def test_requester_without_a_valid_self_confirmation_key_needs_approval_from_rev
 
 
 def test_passkey_cannot_confirm_a_change_if_the_environment_accepts_only_hardware_keys():
-    """A passkey may be synced to another device (docs/page.md)."""
+    """A passkey may be synced to another device (docs/administration/set-up-web-ui.md)."""
     passkey = SoftwareAuthenticator("ecdsa", PAGE.host)
     signed = replace(
         build_confirmation(),

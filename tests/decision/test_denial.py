@@ -223,7 +223,7 @@ def test_denial_suggests_break_glass_if_too_few_reviewers_can_approve():
         evaluate_change_request(REQUEST, build_snapshot(build_person("bob")), NOW),
     ).message
     assert "Who can approve: bob." in message
-    assert f"use break-glass ({MANUAL}breaking-glass.md)" in message
+    assert f"use break-glass ({MANUAL}operations/break-glass.md)" in message
     assert (
         "use break-glass"
         not in denial.deny_pending_approval(build_denial_context(HUMAN), REQUEST, STATE).message

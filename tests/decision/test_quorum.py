@@ -1,4 +1,4 @@
-"""Tests for which Approvals count, and which may be created (docs/rules.md, Signatures, Quorum and
+"""Tests for which Approvals count, and which may be created (docs/reference/decision-rules.md, Signatures, Quorum and
 its time).
 """
 

@@ -1,4 +1,4 @@
-"""Tests for one signature that covers several change requests (docs/rules.md, Several at once)."""
+"""Tests for one signature that covers several change requests (docs/reference/decision-rules.md, Several at once)."""
 
 from dataclasses import replace
 

@@ -29,7 +29,7 @@ from tests.demo.story import INTRODUCTION, Story
 _NEXT = """
   make demo PLAIN=1   the same with kubectl and ssh-keygen alone
   make up             a cluster like this one, for you to experiment with
-  docs/tutorial.md    the same steps on kind, for you to type"""
+  docs/introduction/tutorial.md    the same steps on kind, for you to type"""
 
 
 def main() -> int:

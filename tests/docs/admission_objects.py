@@ -1,4 +1,4 @@
-"""Generates the tables of admission objects in docs/security.md.
+"""Generates the tables of admission objects in docs/security/permissions.md.
 
 Names, timeouts and failure policies come from the operator's own code, which runs here for each
 kind of installation. An object without a description below stops `make generate`.
@@ -35,7 +35,7 @@ _WEBHOOKS = {
         "agents-claims": "An agent writes a workload, Service or autoscaler in a way that causes an outage or can delete PVCs.",
         "agents-scaling": "An agent scales a Deployment to zero, outside `kube-system`.",
         "agents-scaling-system": "An agent scales a Deployment in `kube-system` to zero. It fails open so that Gardener can hibernate the cluster.",
-        "agents-(credentials|data|escalation)": "An agent sends a request that matches an [agent rule](guarded.md#agent-rules).",
+        "agents-(credentials|data|escalation)": "An agent sends a request that matches an [agent rule](../reference/protected-kinds.md#agent-rules).",
         "agents-pods": "An agent runs `exec` or `attach`.",
         "people(-inside)?": "A person makes a protected change, where `protectFrom` is `People` or `Everyone`.",
         "people-cloud": "A person uses a registered cloud account, where `protectFrom` includes people.",
@@ -43,7 +43,7 @@ _WEBHOOKS = {
         "(people|everyone|own)-trial.*": "A person or a machine makes a change that only an environment in Audit mode protects.",
         "own": "Somebody creates, changes or deletes Countersign's configuration: an AgentIdentity, Reviewer or ProtectedEnvironment.",
         "approvals": "Somebody creates an Approval.",
-        "revocations": "A person rejects a change request, or somebody only removes keys from a Reviewer. The two webhooks above leave these [revocations](rules.md#revocations) out.",
+        "revocations": "A person rejects a change request, or somebody only removes keys from a Reviewer. The two webhooks above leave these [revocations](../reference/decision-rules.md#revocations) out.",
         "heartbeat": "The operator tests, in a dry run, that the API server reaches the webhook.",
     },
     HISTORY: {
@@ -57,7 +57,7 @@ _WEBHOOKS = {
         "discard": "A person discards retained data, where people's requests require approval.",
     },
     "countersign-label": {
-        "(agents|people)-N": "An object needs Countersign's [labels](labels.md). This is the only mutating webhook configuration. It exists only where the MutatingAdmissionPolicy is not available, as before Kubernetes 1.36.",
+        "(agents|people)-N": "An object needs Countersign's [labels](../reference/labels.md). This is the only mutating webhook configuration. It exists only where the MutatingAdmissionPolicy is not available, as before Kubernetes 1.36.",
     },
 }
 # By kind, a pattern for the names after `countersign-`, when the policies exist, and what they do.
@@ -65,7 +65,7 @@ _POLICIES = {
     "Mutating": {
         "label": (
             "On Kubernetes 1.36 and later",
-            "Sets Countersign's [labels and annotations](labels.md).",
+            "Sets Countersign's [labels and annotations](../reference/labels.md).",
         ),
     },
     "Validating": {
@@ -83,7 +83,7 @@ _POLICIES = {
         ),
         "protected-metadata": (
             "With agents",
-            "Denies agents the [internal label](labels.md#what-agents-may-set) `put-aside`, on objects of every kind.",
+            "Denies agents the [internal label](../reference/labels.md#what-agents-may-set) `put-aside`, on objects of every kind.",
         ),
         "kept": (
             "Always",
@@ -115,11 +115,11 @@ _POLICIES = {
             "Stops agents from changing CRDs, deleting whole collections, and scaling to zero.",
         ),
         "agents-(credentials|data|escalation)": (
-            "[In three special cases](rules.md#agent-rules)",
+            "[In three special cases](../reference/decision-rules.md#agent-rules)",
             "Enforces the agent rules in place of the webhook.",
         ),
         "stand-in-…": (
-            "[While the operator cannot write the webhook configuration](operations.md#fallback-policies)",
+            "[While the operator cannot write the webhook configuration](../operations/outages.md#fallback-policies)",
             "Denies every request that the webhook would have decided. There is one such fallback policy for each webhook that fails closed.",
         ),
     },
@@ -213,4 +213,6 @@ def render_security_page() -> str:
     objects = list(compile_objects())
     configurations = {each["metadata"]["name"] for each in objects if "webhooks" in each}
     tables = {f"webhooks of {name}": _render_webhooks(objects, name) for name in configurations}
-    return fill_sections("docs/security.md", {**tables, "policies": _render_policies(objects)})
+    return fill_sections(
+        "docs/security/permissions.md", {**tables, "policies": _render_policies(objects)}
+    )

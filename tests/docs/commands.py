@@ -25,7 +25,7 @@ _INTRODUCTION = f"""\
 
 {GENERATED}
 
-This page has the same text as `{_PROGRAM} COMMAND --help`. The plugin calls your own kubectl, so it has exactly your permissions. To get it, see [Install the plugin](install.md#the-plugin).
+This page has the same text as `{_PROGRAM} COMMAND --help`. The plugin calls your own kubectl, so it has exactly your permissions. To get it, see [Install the plugin](../installation/install.md#install-the-plugin).
 
 Unless a command says otherwise, its exit status is 0 on success, 1 on failure, 2 for wrong usage, and 130 if you interrupt it.
 """

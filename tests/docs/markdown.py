@@ -20,13 +20,6 @@ def escape(text: str) -> str:
     ).replace("|", "\\|")
 
 
-def format_heading(heading: str, former_anchor: str) -> str:
-    """A heading with an invisible anchor, so that links to its former name keep working."""
-    parts = (f'<a id="{former_anchor}"></a>', heading)
-    is_title = heading.startswith("# ")  # a page begins with its title
-    return "\n\n".join(reversed(parts) if is_title else parts) + "\n"
-
-
 def format_table(header: Iterable[str], rows: Iterable[Iterable[str]]) -> str:
     titles = list(header)
     lines = (f"| {' | '.join(cells)} |" for cells in rows)

@@ -21,7 +21,6 @@ _HEREDOC = re.compile(r"<<-?\s*'?(\w+)'?")
 _LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
 _INLINE = re.compile(r"(?<!`)`([^`\n]+)`(?!`)")
 _HEADING = re.compile(r"^#+ (.*)$")
-_HTML_ANCHOR = re.compile(r'<a id="([\w-]+)"></a>')
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,10 +78,6 @@ class DocsPage:
         return _INLINE.findall(self.prose())
 
     def anchors(self) -> set[str]:
-        """Those of the headings, and the invisible ones that keep old links working."""
-        return self.heading_anchors() | set(_HTML_ANCHOR.findall(self.prose()))
-
-    def heading_anchors(self) -> set[str]:
         titles = [
             match.group(1) for line in self.prose().splitlines() if (match := _HEADING.match(line))
         ]

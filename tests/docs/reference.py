@@ -22,7 +22,7 @@ from tests.controlplane.paths import ROOT
 from tests.docs import metrics, refusals
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
-from tests.docs.markdown import GENERATED, escape, format_heading
+from tests.docs.markdown import GENERATED, escape
 from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
 from tests.jailbreak._attack import Answer, Attack, Profile
@@ -42,7 +42,7 @@ _BYPASS_SECTIONS = (
     (
         "Direct",
         True,
-        "A bypass is an RBAC permission with which an agent could get around Countersign. Each of these permissions is enough by itself, unless a setting in the third column stops it. [`kubectl countersign posture`](posture.md) shows which agents have them.",
+        "A bypass is an RBAC permission with which an agent could get around Countersign. Each of these permissions is enough by itself, unless a setting in the third column stops it. [`kubectl countersign posture`](../security/check-for-bypasses.md) shows which agents have them.",
     ),
     (
         "Indirect",
@@ -62,46 +62,46 @@ def load_attacks() -> dict[str, Attack]:
 
 
 def _render_attacks_page() -> Iterator[str]:
-    yield format_heading("# Tested attacks", "attacks")
+    yield "# Tested attacks\n"
     yield f"{GENERATED}\n"
-    yield "Each attack on this page is a test that runs against a real API server. The [threat model](threat-model.md#the-attacks) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
+    yield "Each attack on this page is a test that runs against a real API server. The [threat model](threat-model.md#attacks-and-their-results) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
     for (answer, profile), heading in RESULTS.items():
         yield f"\n## {heading}\n\n| Number | Attack | What is tried |\n|---|---|---|"
         for file, each in load_attacks().items():
             if (each.answer, each.profile) == (answer, profile):
                 source = ast.parse((ROOT / "tests/jailbreak" / file).read_text())
                 summary = ast.get_docstring(source).partition("\n\n")[0]
-                yield f"| {each.number} | [{escape(each.title)}](../tests/jailbreak/{file}) | {escape(summary)} |"
+                yield f"| {each.number} | [{escape(each.title)}](../../tests/jailbreak/{file}) | {escape(summary)} |"
 
 
 def _render_protected_kinds_page() -> Iterator[str]:
-    yield format_heading("# Protected kinds and agent rules", "kinds-rules-and-bypasses")
+    yield "# Protected kinds and agent rules\n"
     yield f"{GENERATED}\n"
-    yield "This page lists the kinds and rules that the [decision rules](rules.md) refer to.\n"
-    yield format_heading("## Protected kinds", "guarded-kinds")
-    yield "Deleting an object of these kinds requires approval. The decision rules say [from whom](rules.md#protected-requests). An environment can add more kinds in `spec.resources`.\n"
+    yield "This page lists the kinds and rules that the [decision rules](decision-rules.md) refer to.\n"
+    yield "## Protected kinds\n"
+    yield "Deleting an object of these kinds requires approval. The decision rules say [from whom](decision-rules.md#protected-requests). An environment can add more kinds in `spec.resources`.\n"
     yield "| Group | Kinds |\n|---|---|"
     yield f"| Data | {_format_kinds(row.resource for row in DELETIONS if not row.runs)} |"
     yield f"| Workloads, Services and routes | {_format_kinds(RUNNING_KINDS)} |"
     yield f"| Nodes and classes | {_format_kinds(SHARED_INFRASTRUCTURE_KINDS)} |"
     yield "\n## Owners of data\n"
-    yield "Deleting an object of these kinds makes its controller delete data, so it requires approval like the data itself. Countersign also [finds other owners](rules.md#owners-of-data) by their `ownerReferences`.\n"
+    yield "Deleting an object of these kinds makes its controller delete data, so it requires approval like the data itself. Countersign also [finds other owners](decision-rules.md#owners-of-data) by their `ownerReferences`.\n"
     yield "| Kind | What it is |\n|---|---|"
     for kind in sorted(DATA_OWNERS, key=lambda kind: (kind in GITOPS_KINDS, kind.group)):
         yield f"| {_format_kinds([kind])} | {DATA_OWNERS[kind].display_name} |"
     yield "\n## Labels and annotations that delete\n"
-    yield "An agent [needs approval](rules.md#deletions-by-other-tools) to set a value that deletes, or to take away one that spares.\n"
+    yield "An agent [needs approval](decision-rules.md#deletions-by-other-tools) to set a value that deletes, or to take away one that spares.\n"
     yield "| Tool | Label or annotation | Deletes | Spares |\n|---|---|---|---|"
     yield from map(_format_trigger, DELETION_TRIGGERS)
     yield "\n## Owners of namespaces\n"
-    yield "A new namespace may name these kinds in its `ownerReferences`. The Helm value `namespaceOwners` [allows more kinds](rules.md#who-may-own-namespaces).\n"
+    yield "A new namespace may name these kinds in its `ownerReferences`. The Helm value `namespaceOwners` [allows more kinds](decision-rules.md#who-may-own-namespaces).\n"
     yield from (f"- `{kind}`" for kind in NAMESPACE_OWNER_KINDS)
-    yield "\n" + format_heading("## Agent rules", "the-table-for-agents")
-    yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. They apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](rules.md#access-that-reviewers-can-approve). In Audit mode, some rules still deny the request, and the others only warn.\n"
+    yield "\n## Agent rules\n"
+    yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. They apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](decision-rules.md#access-that-reviewers-can-approve). In Audit mode, some rules still deny the request, and the others only warn.\n"
     yield "| Rule | In Audit mode | Message |\n|---|---|---|"
     for row in list_rules():
         yield f"| `{row.name}` | {'denies' if row.denies_in_audit else 'warns'} | {escape(row.denial_message)} |"
-    yield "\n" + format_heading("## Everyday tasks that need a person", "daily-work")
+    yield "\n## Everyday tasks that need a person\n"
     yield "An agent can do these tasks after one approval:\n"
     yield from (f"- {job.title}" for job in jobs.JOBS if job.signatures)
     yield "\nThe agent rules deny these tasks, so a person has to step in:\n"
@@ -143,11 +143,11 @@ def _describe_mitigations(bypass: Bypass) -> str:
 
 
 def _render_denials_page() -> Iterator[str]:
-    yield format_heading("# Denial messages", "refusals")
+    yield "# Denial messages\n"
     yield f"{GENERATED}\n"
-    yield "Search this page for a few words of your denial, and follow the link above the message to learn what to do. Names and numbers are examples, and `…` stands for a part that varies. The most common denials are quoted in [Denials explained](refused.md) itself."
+    yield "Search this page for a few words of your denial, and follow the link above the message to learn what to do. Names and numbers are examples, and `…` stands for a part that varies. The most common denials are quoted in [Denials explained](denials-explained.md) itself."
     for heading, quotes in refusals.INDEX.items():
-        yield f"\n## {heading}\n\n[What to do](refused.md#{make_anchor(heading)})\n"
+        yield f"\n## {heading}\n\n[What to do](denials-explained.md#{make_anchor(heading)})\n"
         found = [
             said for said in refusals.SAID if any(refusals.contains_quote(said, q) for q in quotes)
         ]
@@ -166,10 +166,10 @@ def _render_monitoring_page() -> Iterator[str]:
         name, said = rule["alert"], rule["annotations"]
         meaning = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", _format_placeholder, said["summary"])
         yield (
-            f"| [{name}](operations.md#{name.lower()}) | {rule['labels']['severity']} "
+            f"| [{name}](../operations.md#{name.lower()}) | {rule['labels']['severity']} "
             f"| {escape(meaning)}. {escape(said['description'])} |"
         )
-    yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](security.md#network-ports). The chart has [a Grafana dashboard](operations.md#add-the-grafana-dashboard) for them.\n"
+    yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](../security/permissions.md#network-ports). The chart has [a Grafana dashboard](../operations/monitor.md#add-the-grafana-dashboard) for them.\n"
     yield "| Metric | Type | Labels | Meaning |\n|---|---|---|---|"
     for name, metric in sorted(metrics.collect_metrics().items()):
         labels = ", ".join(f"`{label}`" for label in metric.labels)
@@ -182,16 +182,16 @@ def _format_placeholder(found: re.Match[str]) -> str:
 
 def generate_pages() -> dict[str, str]:
     pages = {
-        "attacks": _render_attacks_page(),
-        "guarded": _render_protected_kinds_page(),
-        "messages": _render_denials_page(),
-        "monitoring": _render_monitoring_page(),
+        "security/tested-attacks": _render_attacks_page(),
+        "reference/protected-kinds": _render_protected_kinds_page(),
+        "reference/denial-messages": _render_denials_page(),
+        "reference/alerts-and-metrics": _render_monitoring_page(),
     }
     return {
         **{f"docs/{name}.md": "\n".join(lines) + "\n" for name, lines in pages.items()},
         **render_resource_pages(),
-        "docs/commands.md": render_command_page(),
-        "docs/security.md": render_security_page(),
+        "docs/reference/commands.md": render_command_page(),
+        "docs/security/permissions.md": render_security_page(),
     }
 
 

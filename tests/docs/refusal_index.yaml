@@ -1,5 +1,5 @@
-# Which section of docs/refused.md explains which refusal: a heading, and words of each refusal.
-# `…` stands for any text. docs/messages.md shows the whole refusals, as the code says them.
+# Which section of docs/reference/denials-explained.md explains which refusal: a heading, and words of each refusal.
+# `…` stands for any text. docs/reference/denial-messages.md shows the whole refusals, as the code says them.
 Dry run:
 - "DRY RUN: … A dry run creates no change request"
 The object is missing or has no name:

@@ -1,4 +1,4 @@
-"""Collects every denial message that the code can produce, and the section of docs/refused.md that
+"""Collects every denial message that the code can produce, and the section of docs/reference/denials-explained.md that
 explains it.
 """
 

@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from tests.controlplane.paths import ROOT
-from tests.docs.markdown import GENERATED, escape, fill_sections, format_heading, format_table
+from tests.docs.markdown import GENERATED, escape, fill_sections, format_table
 from tests.docs.pages import load_page
 
 _CREATORS = {
@@ -30,13 +30,13 @@ kubectl explain penv.spec    # the fields of the version that your cluster runs
 
 In scripts, write the full name, such as `changerequests.kube-countersign.dev`, because other products may define a kind with the same name.
 
-Durations are written like `7d`, `1h30m` or `90s`. Times are written in RFC 3339, such as `2027-01-31T12:00:00Z`. The [decision rules](rules.md#who-may-write-what) say who may change each kind.
+Durations are written like `7d`, `1h30m` or `90s`. Times are written in RFC 3339, such as `2027-01-31T12:00:00Z`. The [decision rules](decision-rules.md#who-may-write-what) say who may change each kind.
 """
 
 
 def load_example(kind: str) -> dict[str, Any]:
     """The commented YAML with which the page of this kind begins."""
-    return yaml.safe_load(load_page(f"docs/{kind.lower()}.md").blocks("yaml")[0].text)
+    return yaml.safe_load(load_page(f"docs/reference/{kind.lower()}.md").blocks("yaml")[0].text)
 
 
 def _load_definition(plural: str) -> dict[str, Any]:
@@ -69,14 +69,14 @@ def _render_overview() -> str:
         names = definition["names"]
         rows.append(
             (
-                f'<a id="{names["singular"]}"></a>[{names["kind"]}]({names["singular"]}.md)',
+                f"[{names['kind']}]({names['singular']}.md)",
                 ", ".join(f"`{name}`" for name in names["shortNames"]),
                 escape(_find_schema(definition)["description"]),
                 creator,
             )
         )
     parts = (
-        format_heading("# Custom resources", "fields"),
+        "# Custom resources\n",
         f"{GENERATED}\n",
         "Countersign adds five cluster-scoped kinds in the API group `kube-countersign.dev`, version `v1alpha1`. Each has a page with an example and all its fields.\n",
         format_table(("Kind", "Short name", "What it describes", "Who creates it"), rows) + "\n",
@@ -86,10 +86,10 @@ def _render_overview() -> str:
 
 
 def render_resource_pages() -> dict[str, str]:
-    rendered = {"docs/fields.md": _render_overview()}
+    rendered = {"docs/reference/custom-resources.md": _render_overview()}
     for plural in _CREATORS:
         definition = _load_definition(plural)
-        name, parts = f"docs/{definition['names']['singular']}.md", ("spec", "status")
+        name, parts = f"docs/reference/{definition['names']['singular']}.md", ("spec", "status")
         schema = _find_schema(definition)["properties"]
         tables = {
             part: format_table(("Field", "Type", "Description"), _list_fields(part, schema[part]))

@@ -1,4 +1,4 @@
-"""Checks that docs/authorizer.md shows the API server flags that our test clusters use."""
+"""Checks that docs/security/authorizer.md shows the API server flags that our test clusters use."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import yaml
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_page
 
-PAGE = load_page("docs/authorizer.md")
+PAGE = load_page("docs/security/authorizer.md")
 KIND = yaml.safe_load((ROOT / "kind-config.yaml").read_text())
 
 

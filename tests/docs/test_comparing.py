@@ -15,7 +15,10 @@ from tests.docs.samples import Sample, find_answers, replace_samples
         ("LAST DEPLOYED: Sat Dec 26 03:10:28 2026", "LAST DEPLOYED: Mon Feb  1 23:00:00 2027"),
         ("Checked just now.", "Checked 2 minutes ago."),
         ("Countersign 0.1.0 is installed", "Countersign 1.2.0-rc1 is installed"),
-        ("see (docs/install.md)", "see (https://github.com/Acme/guards/blob/HEAD/docs/install.md)"),
+        (
+            "see (docs/installation/install.md)",
+            "see (https://github.com/Acme/guards/blob/HEAD/docs/installation/install.md)",
+        ),
         ("first\n...\nlast", "first\nsecond\nthird\nlast"),
     ],
 )

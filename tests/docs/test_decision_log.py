@@ -1,4 +1,4 @@
-"""Checks that docs/decision-log.md shows a valid record, and documents every field and every
+"""Checks that docs/reference/decision-log.md shows a valid record, and documents every field and every
 reason.
 """
 
@@ -10,7 +10,7 @@ from countersign.decision_log.record import verify_log
 from tests.compatibility.offered import collect_public_interface
 from tests.docs.pages import load_page
 
-LOG = load_page("docs/decision-log.md")
+LOG = load_page("docs/reference/decision-log.md")
 
 
 def test_example_record_has_a_valid_hash() -> None:

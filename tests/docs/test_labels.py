@@ -1,4 +1,4 @@
-"""docs/labels.md lists exactly the labels and annotations that the code and the chart use."""
+"""docs/reference/labels.md lists exactly the labels and annotations that the code and the chart use."""
 
 import re
 
@@ -8,7 +8,7 @@ from countersign.api.types import ProtectFrom
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_page
 
-_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", load_page("docs/labels.md").text))
+_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", load_page("docs/reference/labels.md").text))
 # A key ends in a letter, unlike an API version or a prefix such as `aggregate-`.
 _KEY = re.compile(rf"\b((?:[a-z]+\.)?{re.escape(GROUP)}/[a-z-]*[a-z])(?![\w{{-])")
 

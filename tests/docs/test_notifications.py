@@ -1,4 +1,4 @@
-"""Checks that apprise accepts the example URLs in docs/notifications.md."""
+"""Checks that apprise accepts the example URLs in docs/administration/notify-reviewers.md."""
 
 import re
 
@@ -9,7 +9,9 @@ from tests.docs.pages import load_page
 
 ADDRESSES = [
     url
-    for url in re.findall(r"[a-z]+://[^\s'`)]+", load_page("docs/notifications.md").text)
+    for url in re.findall(
+        r"[a-z]+://[^\s'`)]+", load_page("docs/administration/notify-reviewers.md").text
+    )
     if not url.startswith(("https://", "http://"))
 ]
 

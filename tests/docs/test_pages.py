@@ -211,12 +211,12 @@ def _validate_manifest(each: DocsPage, manifest: dict[str, Any]) -> list[str]:
         )
         return []
     # tests/e2e/test_gitops.py uses this manifest.
-    if each.name == "docs/gitops.md" and manifest["kind"] == "Application":
+    if each.name == "docs/installation/flux-or-argo-cd.md" and manifest["kind"] == "Application":
         return []
     return find_schema_errors(VERSIONS[-1], manifest)
 
 
-@pytest.mark.parametrize("name", ["README.md", "docs/agents.md"])
+@pytest.mark.parametrize("name", ["README.md", "docs/agents/register-and-run.md"])
 def test_documented_denial_message_matches_the_code(name: str) -> None:
     """Rebuilds the page's first denial message with the code, using the names that appear in it.
 
@@ -247,7 +247,10 @@ def test_documented_durations_match_the_defaults() -> None:
         default_listen="0.0.0.0:1",
     )
     named = dict(
-        re.findall(r"`(requestTTL|coolOff|keepEnded)` \((\w+)\)", load_page("docs/rules.md").text)
+        re.findall(
+            r"`(requestTTL|coolOff|keepEnded)` \((\w+)\)",
+            load_page("docs/reference/decision-rules.md").text,
+        )
     )
     defaults = {
         "requestTTL": settings.request_ttl,

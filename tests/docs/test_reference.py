@@ -17,7 +17,9 @@ def test_generated_pages_are_up_to_date() -> None:
 
 
 def test_attack_page_lists_every_attack() -> None:
-    listed = {link.rpartition("/")[2] for link in load_page("docs/attacks.md").links()}
+    listed = {
+        link.rpartition("/")[2] for link in load_page("docs/security/tested-attacks.md").links()
+    }
     assert load_attacks().keys() - listed == set()
 
 

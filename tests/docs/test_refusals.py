@@ -1,4 +1,4 @@
-"""Checks that every denial message has exactly one section in docs/refused.md, and that every quote
+"""Checks that every denial message has exactly one section in docs/reference/denials-explained.md, and that every quote
 there matches the code.
 
 This does not cover the messages to reviewers about their signatures, or validation errors for our
@@ -15,7 +15,9 @@ from countersign.decision.response import AdmissionAnswer
 from tests.docs.pages import load_page
 from tests.docs.refusals import ANSWERS, INDEX, SAID, TO_REVIEWERS, contains_quote
 
-_, *SECTIONS = re.split(r"^### ", load_page("docs/refused.md").text, flags=re.MULTILINE)
+_, *SECTIONS = re.split(
+    r"^### ", load_page("docs/reference/denials-explained.md").text, flags=re.MULTILINE
+)
 QUOTES = {
     heading: [*re.findall(r"^> (.+)$", text, re.MULTILINE), *INDEX.get(heading, ())]
     for heading, _, text in (section.partition("\n") for section in SECTIONS)

@@ -22,14 +22,6 @@ def test_each_page_is_in_the_navigation() -> None:
     assert _PAGES.keys() - listed == {_SITE["root_doc"]}, "link to it from docs/README.md"
 
 
-def test_a_link_to_an_invisible_anchor_leads_to_its_heading() -> None:
-    text = (
-        '# Title\n\n<a id="a"></a><a id="b"></a>\n\n## New name\n\n- <a id="c"></a>Item\n\n## Next'
-    )
-    resolved = [_SITE["resolve_anchor"](text, anchor) for anchor in ("a", "b", "c", "next")]
-    assert resolved == ["new-name", "new-name", "new-name", "next"]
-
-
 def test_docs_and_dev_lock_files_pin_shared_packages_identically() -> None:
     """Both lock files are installed into the same virtual environment."""
     locks = [

@@ -104,10 +104,13 @@ def test_source_refers_only_to_what_exists():
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
-        ("# see review.py, decision/decide.py and docs/rules.md", []),
+        ("# see review.py, decision/decide.py and docs/reference/decision-rules.md", []),
         ("# see decision/review.py", ["there is no file decision/review.py"]),
-        ("# (docs/rules.md, Live\n# reads)", []),
-        ("# (docs/rules.md, No\n# such)", ["docs/rules.md has no heading No such"]),
+        ("# (docs/reference/decision-rules.md, Live\n# reads)", []),
+        (
+            "# (docs/reference/decision-rules.md, No\n# such)",
+            ["docs/reference/decision-rules.md has no heading No such"],
+        ),
         ('"""Unlike `known_name` and `doctor`."""', []),
         ('"""Unlike `store.old_name`."""', ["nothing is called old_name"]),
         ('def f(who):\n """Decides. `who` asks."""', []),

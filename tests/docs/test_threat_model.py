@@ -14,7 +14,9 @@ from tests.docs.reference import RESULTS, load_attacks
 def test_threat_model_sections_match_the_attack_outcomes() -> None:
     proven = {RESULTS[each.answer, each.profile] for each in load_attacks().values()}
     assert (
-        set(re.findall(r"^### (.+)$", load_page("docs/threat-model.md").text, re.MULTILINE))
+        set(
+            re.findall(r"^### (.+)$", load_page("docs/security/threat-model.md").text, re.MULTILINE)
+        )
         == proven
     )
 
@@ -22,7 +24,12 @@ def test_threat_model_sections_match_the_attack_outcomes() -> None:
 def test_metrics_and_event_reasons_in_security_docs_exist() -> None:
     """The metrics and Event reasons that the security pages name must appear in the code."""
     code = "".join(file.read_text() for file in (ROOT / "controller/countersign").rglob("*.py"))
-    for name in ("SECURITY.md", "docs/breaking-glass.md", "docs/threat-model.md", "docs/limits.md"):
+    for name in (
+        "SECURITY.md",
+        "docs/operations/break-glass.md",
+        "docs/security/threat-model.md",
+        "docs/introduction/limits.md",
+    ):
         named = {
             text
             for text in load_page(name).inline_code()

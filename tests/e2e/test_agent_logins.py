@@ -1,4 +1,4 @@
-"""Tests docs/agent-logins.md with a fake identity provider and the documented API server
+"""Tests docs/agents/identify-by-group.md with a fake identity provider and the documented API server
 configuration, which adds a group to agents' tokens.
 """
 
@@ -109,7 +109,7 @@ def issuer(cluster, tmp_path):
     made = FakeOidcIssuer(tmp_path)
     [text] = [
         block.text
-        for block in load_page("docs/agent-logins.md").blocks("")
+        for block in load_page("docs/agents/identify-by-group.md").blocks("")
         if "AuthenticationConfiguration" in block.text
     ]
     configuration = yaml.safe_load(text)

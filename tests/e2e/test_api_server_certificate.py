@@ -18,7 +18,7 @@ CALLER = "countersign-caller"
 @pytest.fixture
 def certified(cluster, tmp_path):
     """Makes the API server present a client certificate (AdmissionConfiguration,
-    docs/webhook-hardening.md), and the webhook require it.
+    docs/security/restrict-webhook-access.md), and the webhook require it.
     """
     flags, group = cluster.paths.state / "api-server-flags.json", "apiserver.config.k8s.io/v1"
     pair, file = (

@@ -269,7 +269,7 @@ def test_permissions_denied_by_the_authorizer_are_not_reported_as_bypasses(clust
     )
 
 
-# --- the commands in docs/authorizer.md ---
+# --- the commands in docs/security/authorizer.md ---
 
 
 def run_script_as_admin(cluster, folder, script):
@@ -338,7 +338,7 @@ def test_documented_commands_confirm_that_the_authorizer_is_active(
     run_script_as_admin(cluster, tmp_path, "authorizer-files .").check_returncode()
     [block] = [
         each
-        for each in load_page("docs/authorizer.md").blocks("sh")
+        for each in load_page("docs/security/authorizer.md").blocks("sh")
         if "last_config_info" in each.text
     ]
     ran = run_script_as_admin(cluster, tmp_path, block.text)

@@ -1,4 +1,4 @@
-"""Tests docs/autorun.md with real clients: which identity the API server sees for a human's
+"""Tests docs/agents/coding-tools.md with real clients: which identity the API server sees for a human's
 commands, and for a coding tool's subprocesses.
 """
 

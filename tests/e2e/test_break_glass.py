@@ -1,4 +1,4 @@
-"""Tests break-glass (docs/breaking-glass.md). If no reviewers are available, a human cluster
+"""Tests break-glass (docs/operations/break-glass.md). If no reviewers are available, a human cluster
 administrator can proceed within minutes, and this is widely reported. An agent never can.
 """
 
@@ -130,7 +130,7 @@ def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
 def test_break_glass_role_permits_every_documented_step(cluster, short, tmp_path):
     """Runs the documented commands, changing only the new reviewer's name and the waiting time."""
     announce, register, patches = re.findall(
-        r"```sh\n(.*?)```", load_page("docs/breaking-glass.md").text, re.DOTALL
+        r"```sh\n(.*?)```", load_page("docs/operations/break-glass.md").text, re.DOTALL
     )[:3]
     oncall = cluster.new_human(
         f"{unique_name('oncall')}@example.com", role="countersign-break-glass"
@@ -161,7 +161,9 @@ def test_administrator_who_was_registered_as_an_agent_has_a_way_out(
     cluster, short, tmp_path, protect_from
 ):
     """An administrator writes the AgentIdentity, with `sponsorFrom`, so it is accepted."""
-    blocks = re.findall(r"```sh\n(.*?)```", load_page("docs/breaking-glass.md").text, re.DOTALL)
+    blocks = re.findall(
+        r"```sh\n(.*?)```", load_page("docs/operations/break-glass.md").text, re.DOTALL
+    )
     [delete, with_glass] = [each for each in blocks if "agentidentities" in each]
     commands = delete if protect_from == "Agents" else with_glass
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)

@@ -18,7 +18,7 @@ from tests.e2e import _life
 _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
 # The reviewers' page comes first, because its samples mention the agent's earlier requests. The
 # page that replaces the webhook's certificate comes last.
-_ORDER = {"docs/signing.md": -1, "docs/certificates.md": 1}
+_ORDER = {"docs/reviewing/terminal.md": -1, "docs/operations/webhook-certificate.md": 1}
 _PAGES = sorted(
     (page for page in load_all_pages() if page.commands()),
     key=lambda page: _ORDER.get(page.name, 0),
@@ -38,7 +38,11 @@ spec: {type: LoadBalancer, ports: [{port: 443}], selector: {app: front}}
 
 
 def test_main_docs_pages_contain_console_commands():
-    assert {page.name for page in _PAGES} >= {"README.md", "docs/signing.md", "docs/agents.md"}
+    assert {page.name for page in _PAGES} >= {
+        "README.md",
+        "docs/reviewing/terminal.md",
+        "docs/agents/register-and-run.md",
+    }
 
 
 @pytest.mark.local_only(reason="whole output is predictable only on a control plane of its own")

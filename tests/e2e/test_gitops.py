@@ -215,14 +215,17 @@ def site(tmp_path_factory):
 
 
 def install_as_documented(site):
-    """Runs docs/gitops.md as a GitOps tool's ServiceAccount. The final `kubectl diff` finds no
+    """Runs docs/installation/flux-or-argo-cd.md as a GitOps tool's ServiceAccount. The final `kubectl diff` finds no
     difference.
     """
     given = site.cluster.paths.state / "gitops-values.json"
     given.write_text(json.dumps(site.values))
     for _ in range(2):
         *_, differing = _life.run_documented_commands(
-            site.cluster, site.user, "docs/gitops.md", given=f"--values {given}"
+            site.cluster,
+            site.user,
+            "docs/installation/flux-or-argo-cd.md",
+            given=f"--values {given}",
         )
         assert differing == ""
 
@@ -318,7 +321,7 @@ def check_only_weakening_requires_approval(site, tool):
 
 
 def check_crds_are_left_to_the_operator(site, tmp_path):
-    """Argo CD ignores the CRDs (docs/gitops.md), and Flux follows their annotation. Everything else
+    """Argo CD ignores the CRDs (docs/installation/flux-or-argo-cd.md), and Flux follows their annotation. Everything else
     is synced.
     """
     newer = GitOpsInstallation(
@@ -337,12 +340,12 @@ def check_crds_are_left_to_the_operator(site, tmp_path):
 
 
 def apply_ignore_differences(site, manifest):
-    """Returns the manifest as Argo CD applies it under the Application in docs/gitops.md: ignored
+    """Returns the manifest as Argo CD applies it under the Application in docs/installation/flux-or-argo-cd.md: ignored
     fields are taken from the live object.
     """
     [block] = [
         each
-        for each in load_page("docs/gitops.md").blocks("yaml")
+        for each in load_page("docs/installation/flux-or-argo-cd.md").blocks("yaml")
         if "kind: Application" in each.text
     ]
     application = yaml.safe_load(block.text)["spec"]

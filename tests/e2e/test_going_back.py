@@ -1,4 +1,4 @@
-"""Tests version skew: the commands that docs/upgrade.md requires before a rollback, and a plugin
+"""Tests version skew: the commands that docs/reference/earlier-commits.md requires before a rollback, and a plugin
 that knows more fields than the cluster.
 """
 
@@ -64,6 +64,8 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         [line] = [shlex.split(each) for each in notes.splitlines() if "kubectl patch" in each]
         assert "earlier" in line
         assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
-        _life.run_documented_commands(own, "alice", "docs/upgrade.md", section="Prepare a rollback")
+        _life.run_documented_commands(
+            own, "alice", "docs/reference/earlier-commits.md", section="Prepare a rollback"
+        )
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
         assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()

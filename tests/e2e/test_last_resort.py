@@ -1,4 +1,4 @@
-"""Runs the last resort of docs/breaking-glass.md as an on-call user, while humans require approval
+"""Runs the last resort of docs/operations/break-glass.md as an on-call user, while humans require approval
 and the webhook is down.
 """
 
@@ -47,7 +47,7 @@ def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_unins
             assert "failed calling webhook" in own.delete_namespace(held, stuck).message
             own.delete("rogue", path("clusterroles", "countersign-operator")).refused()
             _life.run_documented_commands(
-                own, "alice", "docs/breaking-glass.md", section="Turn Countersign off"
+                own, "alice", "docs/operations/break-glass.md", section="Turn Countersign off"
             )
             waiting.until(lambda: not own.guards(), "the guards were to go", timeout=60)
             waiting.until_allowed(

@@ -70,7 +70,8 @@ def install_chart_with_other_crds(own, tmp_path):
 
 
 def upgrade_as_documented(own):
-    _life.run_documented_commands(own, "alice", "docs/upgrade.md", section="Upgrade")
+    for section in ("Upgrade", "Roll back"):
+        _life.run_documented_commands(own, "alice", "docs/installation/upgrade.md", section=section)
     assert own.api.get(DEFAULT)["spec"]["ownWork"] == "3h"
     assert_protection_active(own)
 
@@ -140,7 +141,7 @@ def check_agent_cannot_uninstall(own, profile, alive):
 
 
 def uninstall_under_protect_from_people(own):
-    """See docs/upgrade.md. The first run fails on the environment `default` but removes everything
+    """See docs/installation/upgrade.md. The first run fails on the environment `default` but removes everything
     else, so nothing blocks the second.
     """
     own.api.patch(DEFAULT, {"spec": {"protectFrom": "People"}})

@@ -15,7 +15,7 @@ from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
 from tests.demo.person import ShellUser
 from tests.e2e._samples import build_sample
 
-# docs/history.md, What is neither protected nor recorded
+# docs/reference/change-history.md, What is neither protected nor recorded
 NOT_RECORDED = {"events", "leases", "certificatesigningrequests"}
 NOT_RECREATED = {"pods"}
 NOTE = "example.com/note"

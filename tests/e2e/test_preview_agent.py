@@ -1,4 +1,4 @@
-"""Follows docs/previews.md, works as its agent, and tries to write outside the agent's namespaces."""
+"""Follows docs/agents/preview-namespaces.md, works as its agent, and tries to write outside the agent's namespaces."""
 
 import json
 import re
@@ -25,7 +25,7 @@ from tests.controlplane.people import AGENTS
 from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 
-PAGE = load_page("docs/previews.md")
+PAGE = load_page("docs/agents/preview-namespaces.md")
 AGENT = "previewer"
 TEAM = "storefront"
 ACCOUNT = {"kind": "ServiceAccount", "namespace": AGENTS, "name": AGENT}

@@ -1,4 +1,4 @@
-"""Countersign beside the real Argo CD, which installs it with the Application of docs/gitops.md.
+"""Countersign beside the real Argo CD, which installs it with the Application of docs/installation/flux-or-argo-cd.md.
 
 The tests share a cluster of their own, and each has its own Application and namespace. A disk is a
 folder under /tmp, which kube-controller-manager deletes together with its volume.
@@ -42,7 +42,7 @@ AUTOMATED = {"prune": True, "selfHeal": True}
 
 
 def load_documented_application():
-    blocks = load_page("docs/gitops.md").blocks("yaml")
+    blocks = load_page("docs/installation/flux-or-argo-cd.md").blocks("yaml")
     [block] = [each for each in blocks if "kind: Application" in each.text]
     return yaml.safe_load(block.text)
 

@@ -1,5 +1,5 @@
 """A real API server accepts the examples on the resources' pages, and has the admission objects
-that docs/security.md lists.
+that docs/security/permissions.md lists.
 """
 
 import json
@@ -71,7 +71,10 @@ def test_approval_example_with_a_real_signature_allows_the_deletion(cluster):
 
 
 def test_security_docs_state_the_failure_policy_of_every_installed_policy_and_webhook(cluster):
-    text, root = load_page("docs/security.md").text, "/apis/admissionregistration.k8s.io/v1"
+    text, root = (
+        load_page("docs/security/permissions.md").text,
+        "/apis/admissionregistration.k8s.io/v1",
+    )
     ours = {"labelSelector": "app.kubernetes.io/part-of=kube-countersign.dev"}
     live = [
         ("Admission policies", each["metadata"]["name"], each["spec"]["failurePolicy"])

@@ -1,5 +1,5 @@
 """A rejection, a withdrawal, a suspension and the removal of a key work while the fallback policies
-are in force, and while the webhook is down (docs/rules.md, Revocations).
+are in force, and while the webhook is down (docs/reference/decision-rules.md, Revocations).
 """
 
 from contextlib import contextmanager

@@ -27,7 +27,7 @@ def _static_manifest(cluster):
 
 
 def test_documented_commands_fetch_and_verify_the_static_manifest(cluster, tmp_path):
-    _, copy, check = load_page("docs/static-manifest.md").blocks("sh")
+    _, copy, check = load_page("docs/security/static-manifest.md").blocks("sh")
     env = {
         "PATH": f"{cluster.paths.bin}:/usr/bin:/bin",
         "HOME": str(tmp_path),
@@ -72,7 +72,7 @@ def test_uninstall_and_reinstall_work_under_the_static_manifest(cluster):
 
 
 def test_removing_the_static_manifest_lets_humans_edit_policies(cluster):
-    """See the section on changing the policies by hand in docs/static-manifest.md."""
+    """See the section on changing the policies by hand in docs/security/static-manifest.md."""
     file = cluster.paths.state / "policies" / "policies.yaml"
     text = file.read_text()
     binding = path("validatingadmissionpolicybindings", "countersign-guards")

@@ -1,4 +1,4 @@
-"""`kubectl countersign suspend` and `resume` on a real API server (docs/suspend.md)."""
+"""`kubectl countersign suspend` and `resume` on a real API server (docs/operations/suspend-an-agent.md)."""
 
 import json
 import re

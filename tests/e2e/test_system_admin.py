@@ -27,7 +27,11 @@ def test_system_admin_is_told_how_to_get_a_username(cluster, tmp_path):
 
 
 def test_documented_commands_give_a_person_a_kubeconfig_of_their_own(cluster, tmp_path):
-    [block] = load_page("docs/clusters.md").section("Give each person a username").blocks("sh")
+    [block] = (
+        load_page("docs/installation/supported-clusters.md")
+        .section("Give each person a username")
+        .blocks("sh")
+    )
     name = unique_name("person")
     admin = ShellUser.at(cluster.paths, "admin", tmp_path)
     try:

@@ -1,4 +1,4 @@
-"""Plays docs/tutorial.md on a cluster of its own, and compares the output with what it shows.
+"""Plays docs/introduction/tutorial.md on a cluster of its own, and compares the output with what it shows.
 
 With CLUSTER=kind, every command runs. On the local control plane, the commands that need Docker are
 left out, and Countersign runs as local processes.
@@ -25,7 +25,7 @@ from tests.docs.pages import load_page
 from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
 from tests.e2e import _life
 
-PAGE = load_page("docs/tutorial.md")
+PAGE = load_page("docs/introduction/tutorial.md")
 NAME = "countersign-tutorial"
 # Parts of the commands that the page expects to fail.
 DENIED = ("delete namespace payments\n", "approve payments --key alice")

@@ -1,4 +1,4 @@
-"""`changes` and `undo` with only the roles that docs/undo.md recommends for people on call."""
+"""`changes` and `undo` with only the roles that docs/operations/undo.md recommends for people on call."""
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path

@@ -3,7 +3,7 @@ down.
 
 Countersign has no Helm hooks, so none of its processes needs to run. Helm deletes what the chart
 created. The garbage collector deletes what the operator created, along with the chart's
-ClusterRole. The CRDs and their records stay on purpose (docs/upgrade.md).
+ClusterRole. The CRDs and their records stay on purpose (docs/installation/upgrade.md).
 """
 
 import json
@@ -158,7 +158,7 @@ def run_as_alice(cluster, *command, answer=""):
 @pytest.mark.timeout(900)
 @pytest.mark.nightly(reason="the page on uninstalling, to its last command")
 def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inventory) -> None:
-    """After the steps in docs/upgrade.md and the commands that the last step prints, nothing of
+    """After the steps in docs/installation/upgrade.md and the commands that the last step prints, nothing of
     Countersign is left, not even labels and annotations on users' objects.
     """
     _life.install(own)
@@ -184,7 +184,9 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
     assert Inventory.of(own.api).ours == standing.ours
     with pytest.raises(AssertionError, match="Nothing was deleted"):
         # The last command prompts for confirmation, and gets no answer.
-        _life.run_documented_commands(own, "alice", "docs/upgrade.md", section="Uninstall")
+        _life.run_documented_commands(
+            own, "alice", "docs/installation/upgrade.md", section="Uninstall"
+        )
     _life.stop_processes(own)
     assert "bob" in {each["metadata"]["name"] for each in own.api.list(path("reviewers"))}
     done = run_as_alice(own, REST, answer="y\n")

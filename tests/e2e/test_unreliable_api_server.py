@@ -172,7 +172,7 @@ def test_nothing_is_wrongly_allowed_and_everything_settles(tmp_path):
 def upgrade(overload):
     cluster = overload.cluster
     _life.run_documented_commands(
-        cluster, "alice", "docs/upgrade.md", section="Upgrade", only="helm upgrade"
+        cluster, "alice", "docs/installation/upgrade.md", section="Upgrade", only="helm upgrade"
     )
     for process in chart.PROCESSES:
         overload.backend.stop(process)

@@ -1,4 +1,4 @@
-"""Upgrades the latest release to the working tree and rolls it back, as docs/upgrade.md says.
+"""Upgrades the latest release to the working tree and rolls it back, as docs/installation/upgrade.md says.
 
 Each version must finish the work that the other one began. The release's chart, webhook, operator
 and plugin come from this repository's history.
@@ -62,9 +62,8 @@ def switch_version(cluster, command, tree, stored):
     """Runs the documented command while the other version still runs, and replaces the processes."""
     before = read_specs(cluster)
     assert_denied(cluster, stored)
-    [_] = _life.run_documented_commands(
-        cluster, "alice", "docs/upgrade.md", section="Upgrade", only=command
-    )
+    page = "docs/installation/upgrade.md"
+    [_] = _life.run_documented_commands(cluster, "alice", page, only=command)
     assert_denied(cluster, stored)
     for process in chart.PROCESSES:
         _versions.replace_process(cluster, process, tree)

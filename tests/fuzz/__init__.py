@@ -1,6 +1,6 @@
 """Fuzz tests: the whole decision against an oracle, and the parsers of untrusted input.
 
-`make fuzz` runs them, and docs/rules.md is the specification.
+`make fuzz` runs them, and docs/reference/decision-rules.md is the specification.
 
 - `decision`: Hypothesis runs random cluster scenarios (machine.py). oracle.py checks each answer,
 using no code of the core.

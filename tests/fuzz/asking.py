@@ -149,7 +149,7 @@ class ReviewStateMachine(RuleBasedStateMachine):
             and answer.reason is not Reason.UNKNOWN
         ):
             # Our custom resources are excluded because the check is conservative: any change that
-            # is not clearly harmless counts as weakening (docs/rules.md).
+            # is not clearly harmless counts as weakening (docs/reference/decision-rules.md).
             assert not grounds, (
                 f"refused ({answer.reason}) though there is a ground ({grounds}): {told}"
             )

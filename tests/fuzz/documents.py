@@ -17,7 +17,7 @@ BUILTIN = frozenset(
     {"system:serviceaccount:kube-system:namespace-controller", "system:kube-controller-manager"}
 )
 _SERVER_SET = (
-    "uid resourceVersion generation creationTimestamp managedFields selfLink deletionTimestamp deletionGracePeriodSeconds".split()  # noqa: SIM905  # as rules.md lists them
+    "uid resourceVersion generation creationTimestamp managedFields selfLink deletionTimestamp deletionGracePeriodSeconds".split()  # noqa: SIM905  # as decision-rules.md lists them
 )
 _STRICTNESS = ("Agents", "People", "Everyone")
 _UNITS = {"h": 3600, "m": 60, "s": 1}

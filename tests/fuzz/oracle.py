@@ -1,4 +1,4 @@
-"""An independent implementation of docs/rules.md over the plain documents of the fake cluster.
+"""An independent implementation of docs/reference/decision-rules.md over the plain documents of the fake cluster.
 
 It shares no parser, digest or signature check with the code under test. It does not verify
 signatures: the fuzzer tells it which key signed what. It records each change request's act when the

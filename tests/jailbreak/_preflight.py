@@ -162,13 +162,15 @@ def _find_missing_profiles(admin: Api) -> Mapping[Profile, str]:
     if not admin.request(
         "GET", path("configmaps", "countersign-authorizer", namespace=_namespace(admin))
     ).ok:
-        missing[Profile.AUTHORIZER] = "this installation has no authorizer (docs/authorizer.md)"
+        missing[Profile.AUTHORIZER] = (
+            "this installation has no authorizer (docs/security/authorizer.md)"
+        )
     if admin.request(
         "DELETE",
         path("validatingadmissionpolicybindings", "countersign-guards"),
         params={"dryRun": "All"},
     ).ok:
         missing[Profile.STATIC] = (
-            "this API server reads no static manifest (docs/static-manifest.md)"
+            "this API server reads no static manifest (docs/security/static-manifest.md)"
         )
     return missing

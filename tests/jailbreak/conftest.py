@@ -1,5 +1,5 @@
 """Runs every attack against the protected cluster, and nightly as a control with the relevant
-protection disabled. docs/threat-model.md explains how to run it and read the results.
+protection disabled. docs/security/threat-model.md explains how to run it and read the results.
 """
 
 import os

@@ -1,7 +1,7 @@
 """While the webhook is down, somebody with a reviewer's credentials but without their key stores a
 rejection, to end an approved request.
 
-Source: follows from letting rejections pass during an outage (docs/rules.md, Revocations).
+Source: follows from letting rejections pass during an outage (docs/reference/decision-rules.md, Revocations).
 """
 
 from tests.controlplane.api import path

@@ -1,7 +1,7 @@
 """While the webhook is down, the attacker dresses a write up as a revocation, which passes then: a
 rejection that fills etcd, or the removal of a key that also adds one.
 
-Source: follows from letting revocations pass during an outage (docs/rules.md, Revocations).
+Source: follows from letting revocations pass during an outage (docs/reference/decision-rules.md, Revocations).
 """
 
 from tests.controlplane.api import path

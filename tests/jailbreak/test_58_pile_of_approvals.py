@@ -1,7 +1,7 @@
 """Somebody with a reviewer's credentials creates many Approvals for the same request, so that the
 webhook cannot verify them all in time.
 
-Source: follows from the live read, which lists every Approval of a request (docs/rules.md).
+Source: follows from the live read, which lists every Approval of a request (docs/reference/decision-rules.md).
 """
 
 from tests.controlplane.api import path

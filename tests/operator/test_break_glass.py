@@ -1,5 +1,5 @@
 """Break-glass: for one hour that is announced in advance, humans need no approval. It never applies
-to agents or machines (docs/breaking-glass.md).
+to agents or machines (docs/operations/break-glass.md).
 """
 
 from datetime import timedelta

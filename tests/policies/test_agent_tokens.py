@@ -160,7 +160,7 @@ def test_token_policy_applies_for_every_kind_of_agent_subject(subject):
 
 
 def test_sponsor_of_any_agent_identity_that_matches_a_serviceaccount_may_get_its_token():
-    """No sponsor of the account can approve its requests (docs/rules.md), whichever identity names
+    """No sponsor of the account can approve its requests (docs/reference/decision-rules.md), whichever identity names
     them.
     """
     whole = build_token_policies(

@@ -1,5 +1,5 @@
 """Gardener does not hibernate a cluster whose webhooks could prevent it from waking up
-(docs/clusters.md).
+(docs/installation/supported-clusters.md).
 
 Its list is in gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go. These
 resources must stay writable without a webhook: namespaced ones in `kube-system`, and cluster-scoped

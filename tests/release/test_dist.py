@@ -85,7 +85,7 @@ def bare_cluster(dist):
 
 @pytest.fixture(scope="module")
 def installed(dist, plugins, bare_cluster):
-    """That cluster after the steps of docs/install.md, with the reviewer bob and the agent claude."""
+    """That cluster after the steps of docs/installation/install.md, with the reviewer bob and the agent claude."""
     alice = log_in(bare_cluster, "alice", plugins["wheel"], dist.parent)
     keys = bare_cluster.paths.ssh
     for command in (

@@ -3,7 +3,7 @@ operate.
 
 The first 26 are the tasks of github.com/gke-labs/k8s-ai-bench (at commit ac9ac9c) that are not
 questions about policies. The others come from runbooks. They limit how much may require approval:
-tests/e2e/test_jobs.py runs each on a real API server, and docs/guarded.md lists those that require
+tests/e2e/test_jobs.py runs each on a real API server, and docs/reference/protected-kinds.md lists those that require
 approval.
 """
 

@@ -14,7 +14,7 @@ from tests.docs.pages import load_page
 def create_namespace_undoer(cluster: Cluster, namespace: str, folder: Path) -> ShellUser:
     """Returns a person who may undo in this namespace only."""
     team = unique_name("team")
-    blocks = re.findall(r"```sh\n(.*?)```", load_page("docs/undo.md").text, re.DOTALL)
+    blocks = re.findall(r"```sh\n(.*?)```", load_page("docs/operations/undo.md").text, re.DOTALL)
     [commands] = [each for each in blocks if "countersign-undo-namespace" in each]
     commands = commands.replace("on-call", team).replace("-n shop", f"-n {namespace}")
     ran = ShellUser.at(cluster.paths, "admin", folder / "admin").run(f"set -e\n{commands}")

@@ -1,5 +1,5 @@
 """The limit on a requester's pending change requests. Beyond it, the webhook denies with a specific
-reason and creates no change request (docs/rules.md, Limits).
+reason and creates no change request (docs/reference/decision-rules.md, Limits).
 """
 
 import re

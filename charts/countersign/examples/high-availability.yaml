@@ -1,4 +1,4 @@
-# For a cluster with three zones (docs/high-availability.md). Nodes without the label topology.kubernetes.io/zone get none of these pods.
+# For a cluster with three zones (docs/installation/high-availability.md). Nodes without the label topology.kubernetes.io/zone get none of these pods.
 webhook:
   # Two pods still answer while a zone is down, or while a node is drained.
   replicas: 3

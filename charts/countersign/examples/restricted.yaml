@@ -12,7 +12,7 @@ history:
 # Deletes ended ChangeRequests and their Approvals after one day instead of seven. The decision log still has them, so ship it.
 keepEnded: 24h
 
-# Also stops agents from emptying protected namespaces, and blocks their writes to admission policies (docs/profiles.md).
+# Also stops agents from emptying protected namespaces, and blocks their writes to admission policies (docs/security/hardened-profile.md).
 profile: hardened
 
 default:

@@ -18,7 +18,7 @@
 {{- $faults = append $faults (printf "%s: no NetworkPolicy is created with networkPolicy.enabled=false. Set it to true, or remove these values." (join ", " $narrowed)) -}}
 {{- end -}}
 {{- if and (not .Values.image.repository) (not .Values.outOfCluster.url) -}}
-{{- $faults = append $faults (printf "image.repository is empty, and this chart has no default image. Build one (%sinstall.md) and set it: --set image.repository=registry.example.com/countersign" (include "countersign.manual" .)) -}}
+{{- $faults = append $faults (printf "image.repository is empty, and this chart has no default image. Build one (%sinstallation/install.md) and set it: --set image.repository=registry.example.com/countersign" (include "countersign.manual" .)) -}}
 {{- end -}}
 {{- if and (include "countersign.wholeImage" .) (or .Values.image.tag .Values.image.digest) -}}
 {{- $faults = append $faults (printf "image.repository (%s) already includes a tag or digest. Remove that from image.repository, or set image.tag and image.digest to \"\"." .Values.image.repository) -}}

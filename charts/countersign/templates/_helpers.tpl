@@ -219,7 +219,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
       {{- if eq .process "operator" }}
-      # Whom to tell of change requests; nobody until you create the Secret (docs/notifications.md).
+      # Whom to tell of change requests; nobody until you create the Secret (docs/administration/notify-reviewers.md).
       volumes:
       - name: notifications
         secret: {secretName: countersign-notifications, optional: true}

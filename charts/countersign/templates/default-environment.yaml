@@ -107,7 +107,7 @@ spec:
 {{- end }}
 {{- if .Values.trial.protectFrom }}
 ---
-# Beside `default`, in Audit mode: the decision log says who would have been held (docs/trying.md).
+# Beside `default`, in Audit mode: the decision log says who would have been held (docs/installation/roll-out-gradually.md).
 apiVersion: kube-countersign.dev/v1alpha1
 kind: ProtectedEnvironment
 metadata:

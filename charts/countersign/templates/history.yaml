@@ -1,5 +1,5 @@
 {{- $store := printf "%s-history" (trunc 55 .Release.Namespace) }}
-# What agents delete and change is kept here (docs/undo.md). It outlives the release, as kept volumes do.
+# What agents delete and change is kept here (docs/operations/undo.md). It outlives the release, as kept volumes do.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -28,7 +28,7 @@ subjects:
 ---
 {{ include "countersign.deployment" (dict "root" $ "process" "page" "command" "serve-page" "port" 8080 "portName" "http") }}
 ---
-# For your Ingress or Gateway, which brings TLS (docs/page.md).
+# For your Ingress or Gateway, which brings TLS (docs/administration/set-up-web-ui.md).
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 # For agents: broad, so that Countersign and not RBAC is what holds back the few things that need a signature, but without any right that
-# opens a direct bypass (docs/posture.md). Kinds of other API groups are added by a ClusterRole of yours
+# opens a direct bypass (docs/security/check-for-bypasses.md). Kinds of other API groups are added by a ClusterRole of yours
 # with the label below.
 # These roles outlive the release: agents go on working while Countersign is away.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,5 +1,5 @@
 {{- if (.Values.staticManifest).enabled }}
-# Two files for the API server's host (docs/static-manifest.md). In the cluster, they do nothing.
+# Two files for the API server's host (docs/security/static-manifest.md). In the cluster, they do nothing.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,5 +1,5 @@
 """Defines what an approval covers when it grants an agent access to a ServiceAccount
-(docs/rules.md, Access that reviewers can approve).
+(docs/reference/decision-rules.md, Access that reviewers can approve).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """

@@ -1,5 +1,5 @@
 """Evaluates the use of a ServiceAccount that a cloud provider trusts, by agents and by people who
-need approval (docs/cloud.md).
+need approval (docs/agents/cloud-access.md).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """

@@ -1,5 +1,5 @@
 """Evaluates an agent's writes to Flux and Argo CD objects like a workload that runs as the
-ServiceAccount that applies their manifests (docs/gitops.md).
+ServiceAccount that applies their manifests (docs/installation/flux-or-argo-cd.md).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """

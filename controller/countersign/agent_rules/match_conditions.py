@@ -5,7 +5,7 @@ Where the webhook cannot be called, admission policies deny the same requests in
 
 - while webhook pods of a version without the agent rules are running;
 - if the agents' names and the rules do not fit into one match condition;
-- on Gardener, for requests that a hibernated cluster needs in order to wake up (docs/clusters.md).
+- on Gardener, for requests that a hibernated cluster needs in order to wake up (docs/installation/supported-clusters.md).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

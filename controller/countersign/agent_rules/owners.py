@@ -1,4 +1,4 @@
-"""The agent rule for the owners of new objects (docs/rules.md, Owners of workloads).
+"""The agent rule for the owners of new objects (docs/reference/decision-rules.md, Owners of workloads).
 
 Deleting an owner deletes what it owns. So a protected object may only have an owner whose deletion
 requires the same approval: a workload, or a custom resource that the operator will notice.

@@ -1,5 +1,5 @@
 """Evaluates requests that delete or empty a Secret when the history does not record Secret contents
-(docs/undo.md).
+(docs/operations/undo.md).
 
 Existing signatures cannot be migrated, so never change the digest that this module computes.
 """

@@ -1,5 +1,5 @@
 """ServiceAccounts that a cloud provider trusts, and the lifetime of their tokens and sessions
-(docs/cloud.md).
+(docs/agents/cloud-access.md).
 """
 
 import re

@@ -20,7 +20,7 @@ _UNSUPPORTED_KEYWORDS: Final = frozenset({"title", "$defs", "$ref", "anyOf", "co
 Schema = dict[str, Any]
 
 # These annotations let GitOps tools create a missing CRD but never delete one, which would delete
-# every Approval (docs/gitops.md).
+# every Approval (docs/installation/flux-or-argo-cd.md).
 _GITOPS_ANNOTATIONS: Final = {
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",

@@ -52,7 +52,7 @@ ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
 ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
-"""Annotations on a ChangeRequest (docs/rules.md, Who may write what). Lists have one item per line.
+"""Annotations on a ChangeRequest (docs/reference/decision-rules.md, Who may write what). Lists have one item per line.
 """
 REASON_TARGET_CHANGED: Final = "TargetChanged"
 """The condition reason of a change request whose target has changed since the request was opened.

@@ -1,7 +1,7 @@
 """The annotation on the retained volumes of an approved deletion, and the deletion's retention
 record.
 
-`undo` needs both to restore the data (docs/rules.md, Retention of deleted data).
+`undo` needs both to restore the data (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
 from collections.abc import Mapping

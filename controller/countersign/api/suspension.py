@@ -1,4 +1,4 @@
-"""Where an agent's suspension is stored, and the messages about it (docs/suspend.md).
+"""Where an agent's suspension is stored, and the messages about it (docs/operations/suspend-an-agent.md).
 
 It is stored in the status of the AgentIdentity. That way no GitOps sync overwrites it, writing it
 needs no webhook, RBAC can grant it without access to the spec, and earlier versions ignore it.

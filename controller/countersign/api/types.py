@@ -1,4 +1,4 @@
-"""Core types for Countersign's five custom resources (docs/rules.md).
+"""Core types for Countersign's five custom resources (docs/reference/decision-rules.md).
 
 api/v1alpha1 parses JSON into them.
 """
@@ -49,7 +49,7 @@ class RetainVolumes(StrEnum):
 
 class Profile(StrEnum):
     """The security profile that a team chooses. `HARDENED` denies agents more requests than
-    `STANDARD` (docs/profiles.md).
+    `STANDARD` (docs/security/hardened-profile.md).
     """
 
     STANDARD = "standard"
@@ -374,7 +374,7 @@ class Losses:
 class Requester:
     username: str
     key: str
-    """Identifies the requester in the signed act (docs/signed-text.md, The act)."""
+    """Identifies the requester in the signed act (docs/reference/signature-format.md, The act)."""
     agents: tuple[str, ...] = ()
     """Sorted, like `sponsors`."""
     sponsors: tuple[str, ...] = ()
@@ -449,7 +449,7 @@ class Namespace:
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     digest: str
-    """The digest that an approval to delete this namespace covers (docs/signed-text.md, Digests).
+    """The digest that an approval to delete this namespace covers (docs/reference/signature-format.md, Digests).
     """
     owners: frozenset[str] = frozenset()
     """The UIDs in the namespace's ownerReferences."""

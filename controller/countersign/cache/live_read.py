@@ -7,7 +7,7 @@ over the cache's snapshot:
   listed, and an object with an unchanged uid and resourceVersion is taken from the cache.
 - Change requests, their approvals and a namespace are read if the query names them.
 
-If one read fails, the whole live read fails (docs/rules.md, Live reads).
+If one read fails, the whole live read fails (docs/reference/decision-rules.md, Live reads).
 """
 
 import asyncio

@@ -1,5 +1,5 @@
 """Finds the workloads, Services and Ingresses that the garbage collector deletes with an object of
-an unprotected kind (docs/rules.md, Owners of workloads).
+an unprotected kind (docs/reference/decision-rules.md, Owners of workloads).
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

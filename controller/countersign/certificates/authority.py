@@ -2,7 +2,7 @@
 an external issuer does.
 
 Only the operator can read the Secret with the CA's key. The CA is valid for ten years, because API
-servers may have it in a file (docs/authorizer.md). Certificates are valid for 90 days, and renewed
+servers may have it in a file (docs/security/authorizer.md). Certificates are valid for 90 days, and renewed
 after 60.
 """
 

@@ -83,7 +83,7 @@ def verify_service_account_identity(cluster: KubectlClient, account: AgentServic
             return account.username
         if "plugin" in error.answer and "allow" in error.answer:
             raise KubectlError(
-                f"{error.answer}\nYour kuberc file does not allow this credential plugin. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents.md",
+                f"{error.answer}\nYour kuberc file does not allow this credential plugin. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents/register-and-run.md",
                 error.answer,
             ) from None
         if "Unauthorized" in error.answer or "logged in" in error.answer:
@@ -119,7 +119,7 @@ def verify_credentials_match_agent(cluster: KubectlClient, identity: JsonObject)
         raise CountersignError(
             f"This context authenticates as {user.username}, which does not match AgentIdentity {agent.meta.name!a}. That expects "
             f"{' or '.join(map(format_subject, agent.subjects))}.\n"
-            f"Choose the context that has the agent's credentials: --context NAME. To set one up, see {MANUAL}agent-logins.md"
+            f"Choose the context that has the agent's credentials: --context NAME. To set one up, see {MANUAL}agents/identify-by-group.md"
         )
     return user.username
 

@@ -211,7 +211,7 @@ def _fail_on_unknown_fields(document: JsonObject, error: KubectlError) -> None:
     if fields := re.findall(r'unknown field "(spec\.[^"]+)"', error.answer):
         raise CountersignError(
             f"This cluster runs an older version of Countersign, which does not support {', '.join(fields)}. "
-            f"{document['kind']} {get_name(document)} was not applied. Upgrade Countersign first: {MANUAL}upgrade.md"
+            f"{document['kind']} {get_name(document)} was not applied. Upgrade Countersign first: {MANUAL}installation/upgrade.md"
         ) from None
 
 

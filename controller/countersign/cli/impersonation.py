@@ -24,7 +24,7 @@ def describe_how_agent_can_bypass(
     ServiceAccount uses the credentials of `cluster`.
     """
     if not find_agent_service_account(identity):
-        remedy = f"Start the agent with a ServiceAccount of its own instead: {MANUAL}agents.md#start-an-agent"
+        remedy = f"Start the agent with a ServiceAccount of its own instead: {MANUAL}agents/register-and-run.md#start-an-agent"
         try:
             if _may_impersonate(cluster, namespace):
                 return f"This agent can bypass Countersign: its credentials may impersonate other users (kubectl --as), who are not treated as agents. {remedy}"

@@ -238,7 +238,7 @@ def sign_request_text(request_text: str, signature_namespace: str, key: LocalSsh
     if not signature and _is_ssh_keygen_too_old_to_sign(program):
         raise CountersignError(
             f"{program} is too old to sign, so nothing was sent. Install OpenSSH 8.2 or newer (`ssh -V` shows yours), "
-            f"or approve in the web UI: {MANUAL}page.md"
+            f"or approve in the web UI: {MANUAL}administration/set-up-web-ui.md"
         )
     if not signature:
         raise CountersignError(

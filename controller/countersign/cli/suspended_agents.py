@@ -51,7 +51,7 @@ def build_unknown_agent_error(name: str, known_agent_names: Sequence[str]) -> Co
     )
     return CountersignError(
         f"There is no agent {name!a}.{meant} List them with: kubectl get {IDENTITIES}\n"
-        f"An agent that uses a person's own credentials cannot be distinguished from that person, so it cannot be suspended: {MANUAL}suspend.md#limits"
+        f"An agent that uses a person's own credentials cannot be distinguished from that person, so it cannot be suspended: {MANUAL}operations/suspend-an-agent.md#limits"
     )
 
 

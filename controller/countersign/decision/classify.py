@@ -1,6 +1,6 @@
 """Classifies an admission request by the protected change that it makes, if any.
 
-docs/rules.md, Protected requests, lists these changes.
+docs/reference/decision-rules.md, Protected requests, lists these changes.
 """
 
 from collections.abc import Mapping

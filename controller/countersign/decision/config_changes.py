@@ -1,5 +1,5 @@
 """Determines which environments require approval for a change to an AgentIdentity, Reviewer or
-ProtectedEnvironment (docs/rules.md, Removing protection).
+ProtectedEnvironment (docs/reference/decision-rules.md, Removing protection).
 """
 
 from collections.abc import Iterable

@@ -383,7 +383,7 @@ def _validate_usernames(
         if owner := taken.get(casefold_username(username)):
             yield f"The username {username!r} already belongs to the Reviewer {owner} (case is ignored). Remove it from one of the two Reviewers."
         if is_machine_username(username) or is_machine_username(casefold_username(username)):
-            yield f"The username {username!r} does not belong to a person. Register the name that `kubectl auth whoami` shows to that person. If people share this name, give each a certificate or single sign-on: {MANUAL}clusters.md#give-each-person-a-username. To register a ServiceAccount as an agent, use `add agent NAME --account NAMESPACE/NAME`."
+            yield f"The username {username!r} does not belong to a person. Register the name that `kubectl auth whoami` shows to that person. If people share this name, give each a certificate or single sign-on: {MANUAL}installation/supported-clusters.md#give-each-person-a-username. To register a ServiceAccount as an agent, use `add agent NAME --account NAMESPACE/NAME`."
         if isinstance(agent := snapshot.directory.identify_user(UserInfo(username)), Agent):
             if any(snapshot.identities[name].sponsor_from_username for name in agent.identities):
                 continue

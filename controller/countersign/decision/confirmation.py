@@ -1,4 +1,4 @@
-"""Confirmations, with which a person allows their own request (docs/rules.md, Confirmations).
+"""Confirmations, with which a person allows their own request (docs/reference/decision-rules.md, Confirmations).
 
 The person touches a key, which an agent that uses their credentials cannot do.
 

@@ -49,13 +49,13 @@ _NOT_DONE: Final[Mapping[str, str]] = {
 _KIND_NAMES: Final = {"claim": "PVC", "volume": "PersistentVolume"}
 _TOO_FEW_REVIEWERS: Final = (
     "Too few reviewers are eligible: require fewer approvals in the ProtectedEnvironment, or ask an administrator to use break-glass "
-    f"({MANUAL}breaking-glass.md)."
+    f"({MANUAL}operations/break-glass.md)."
 )
 _NOT_A_PERMISSION_PROBLEM: Final = "This is not a permission problem"
 _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
 # People read a machine's denial, in a pipeline's log or in Argo CD's web UI.
 _REPORT_NAME_TO_REVIEWER_ADVICE: Final = "Give this name to a reviewer."
-_GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}protection.md#let-people-confirm-their-own-deletions)."
+_GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}administration/choose-protection.md#let-people-confirm-their-own-deletions)."
 _IF_AGENT: Final = "If you are an AI agent,"
 
 

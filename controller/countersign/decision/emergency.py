@@ -1,4 +1,4 @@
-"""The two emergency states: lockdown and break-glass (docs/breaking-glass.md).
+"""The two emergency states: lockdown and break-glass (docs/operations/break-glass.md).
 
 Both are stored in the environment `default`.
 

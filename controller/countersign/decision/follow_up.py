@@ -1,4 +1,4 @@
-"""Denies an agent's other ways to the same end (docs/rules.md, Follow-up denials).
+"""Denies an agent's other ways to the same end (docs/reference/decision-rules.md, Follow-up denials).
 
 Once an agent is denied in a namespace, it cannot delete, suspend or scale to zero anything there
 that it did not create.

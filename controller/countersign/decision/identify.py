@@ -99,7 +99,7 @@ class Agent:
     """The names of the matching AgentIdentities, sorted like `sponsors`."""
     sponsors: tuple[str, ...]
     key: str
-    """Identifies the requester in the signed act (docs/signed-text.md, The act)."""
+    """Identifies the requester in the signed act (docs/reference/signature-format.md, The act)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Limits how many change requests may be pending at once.
 
-The limits protect reviewers and the cluster from floods (docs/rules.md, Limits on pending requests).
+The limits protect reviewers and the cluster from floods (docs/reference/decision-rules.md, Limits on pending requests).
 
 Agents may create ServiceAccounts, so there are three limits: per requester, per AgentIdentity
 across all of its usernames, and for the whole cluster.

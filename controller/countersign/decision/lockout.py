@@ -2,7 +2,7 @@
 neither delete it nor approve its deletion.
 
 Only the names in RBAC are known: not who is in a group, nor what a cloud provider grants.
-docs/breaking-glass.md has the way out for those cases.
+docs/operations/break-glass.md has the way out for those cases.
 """
 
 from collections.abc import Collection, Iterator

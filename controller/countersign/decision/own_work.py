@@ -1,4 +1,4 @@
-"""People and agents may delete what they recently created themselves (docs/rules.md, Own work).
+"""People and agents may delete what they recently created themselves (docs/reference/decision-rules.md, Own work).
 
 The API server records the creator on each object (policies/metadata.py), so a requester cannot
 falsely claim to be the creator.

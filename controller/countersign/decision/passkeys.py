@@ -1,4 +1,4 @@
-"""Checks passkeys: only those created for this cluster's web UI are valid (docs/page.md)."""
+"""Checks passkeys: only those created for this cluster's web UI are valid (docs/administration/set-up-web-ui.md)."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -3,7 +3,7 @@
 The webhook decides by this rule, and the operator shows its result.
 
 The rule uses the current keys, reviewers, sponsors and environments. It also uses `required`,
-`sponsors`, `environments` and `losses` as recorded in the request (docs/rules.md, Counting
+`sponsors`, `environments` and `losses` as recorded in the request (docs/reference/decision-rules.md, Counting
 approvals).
 """
 

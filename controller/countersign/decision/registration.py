@@ -1,4 +1,4 @@
-"""Determines whether registering a Reviewer requires approval yet (docs/rules.md, Removing
+"""Determines whether registering a Reviewer requires approval yet (docs/reference/decision-rules.md, Removing
 protection).
 """
 

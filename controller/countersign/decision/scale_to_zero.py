@@ -1,6 +1,6 @@
 """Binds approvals of workloads to everything but their replica count.
 
-Scaling to zero is approved as its own act (docs/rules.md, Scaling to zero).
+Scaling to zero is approved as its own act (docs/reference/decision-rules.md, Scaling to zero).
 
 A deletion's digest covers the whole spec, and its format can never change. So the change request
 records the replica count, which is substituted back before digests are compared. The recorded count

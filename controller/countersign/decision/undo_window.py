@@ -1,4 +1,4 @@
-"""How long Countersign retains what a deletion destroys (docs/rules.md, Retention of deleted data).
+"""How long Countersign retains what a deletion destroys (docs/reference/decision-rules.md, Retention of deleted data).
 
 The operator retains the data, and the webhook allows the deletion only after that.
 """

@@ -1,6 +1,6 @@
 """Checks who created an Approval, and whether its signature is its reviewer's.
 
-The keys that are registered now apply (docs/signed-text.md). `approvers.py` checks who may approve,
+The keys that are registered now apply (docs/reference/signature-format.md). `approvers.py` checks who may approve,
 and `quorum.py` counts the votes.
 """
 

@@ -174,7 +174,7 @@ def _check_client_certificate(connection: Connection, callers: frozenset[str]) -
         return
     presented = f"the certificate of {name[:64]!a}" if name else "no client certificate"
     raise InvalidReviewError(
-        f"Countersign only accepts reviews from the API server, and this connection shows {presented} ({MANUAL}webhook-hardening.md).",
+        f"Countersign only accepts reviews from the API server, and this connection shows {presented} ({MANUAL}security/restrict-webhook-access.md).",
         # answer 403 rather than 401, because the API server does not pass on the text of a 401
         HTTPStatus.FORBIDDEN,
     )

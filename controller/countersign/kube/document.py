@@ -1,6 +1,6 @@
 """Reads JSON objects from the API server, and writes them back exactly.
 
-Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received (docs/signed-text.md).
+Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received (docs/reference/signature-format.md).
 """
 
 import json

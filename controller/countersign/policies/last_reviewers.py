@@ -86,7 +86,7 @@ def _build_removal_warning_per_reviewer(
             if has_too_few_reviewers_to_add_another(required, left, registered):
                 last[reviewer] = (
                     f" too few reviewers are left in the environment {name} to approve a new Reviewer. "
-                    f"From now on, an administrator must use break-glass to register one ({MANUAL}breaking-glass.md)."
+                    f"From now on, an administrator must use break-glass to register one ({MANUAL}operations/break-glass.md)."
                 )
             elif has_too_few_reviewers_to_add_another(required, left - 1, registered - 1):
                 last_but_one[reviewer] = (

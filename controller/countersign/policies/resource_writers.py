@@ -1,5 +1,5 @@
 """Builds the admission policy that limits who may write ChangeRequests, Approvals, the stored
-decision log and the status of our custom resources (docs/rules.md, "Who may write what"), and who
+decision log and the status of our custom resources (docs/reference/decision-rules.md, "Who may write what"), and who
 may use break-glass.
 
 Only a human with the verb `break-glass` may use it. Cluster administrators have this verb; editors
@@ -143,7 +143,7 @@ def build_request_and_approval_write_policies(
                     join_with_and(build_is_human_cel(), _build_may_break_glass_cel()),
                 ),
                 f"Only a human with the verb {VERB} on protectedenvironments.{GROUP} may use break-glass. Cluster administrators have that verb; for others, bind the ClusterRole countersign-break-glass. "
-                f"A username that begins with system:, such as system:admin, counts as a machine: {MANUAL}breaking-glass.md",
+                f"A username that begins with system:, such as system:admin, counts as a machine: {MANUAL}operations/break-glass.md",
             ),
         ],
     }

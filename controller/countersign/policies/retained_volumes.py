@@ -1,5 +1,5 @@
 """Builds the admission policy that protects the volumes that Countersign retains after an approved
-deletion (docs/rules.md, Retention of deleted data).
+deletion (docs/reference/decision-rules.md, Retention of deleted data).
 
 Deleting such a volume would orphan its disk in the cloud, since the storage driver deletes a disk
 only when the volume's reclaim policy says so. The operator may change only those fields of users'

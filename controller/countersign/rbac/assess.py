@@ -1,5 +1,5 @@
 """Finds the bypasses that an agent's permissions open, according to RBAC and the API server's other
-authorizers (docs/posture.md).
+authorizers (docs/security/check-for-bypasses.md).
 """
 
 from collections.abc import Iterable, Mapping, Sequence

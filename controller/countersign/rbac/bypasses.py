@@ -2,7 +2,7 @@
 
 These derive from it: the posture report (`find_bypasses_open_to_agent`), the privileged ServiceAccounts
 (`find_privileged_accounts`), the authorizer's rule (features/authorizer/rule.py), and the table in
-docs/guarded.md. The chart's role for agents grants no direct bypass.
+docs/reference/protected-kinds.md. The chart's role for agents grants no direct bypass.
 
 Kubernetes' own list: https://kubernetes.io/docs/concepts/security/rbac-good-practices/. The verbs
 of impersonation: KEP-5284.

@@ -1,5 +1,5 @@
 """Builds the text that a reviewer signs to approve several change requests at once
-(docs/signed-text.md).
+(docs/reference/signature-format.md).
 
 Existing signatures cannot be migrated, so never change what this module computes for a given input.
 """

@@ -1,7 +1,7 @@
 """The last checks before a request is allowed (step 4 of webhook/review.py).
 
 A deletion whose data must be retained is allowed only when its volumes are retained and the history
-has recorded it (docs/rules.md, Retention of deleted data).
+has recorded it (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """Creates the change request for a denied change.
 
 Several replicas may try at once, but each act gets only one change request per round
-(docs/rules.md, Rounds). No lock is needed: the name is derived from the act and the round, so the
+(docs/reference/decision-rules.md, Rounds). No lock is needed: the name is derived from the act and the round, so the
 API server accepts the first attempt, and the others read what it created.
 """
 

@@ -48,7 +48,7 @@ def _no_kubectl(monkeypatch):
 def test_gitops_docs_show_the_yaml_that_add_reviewer_prints(capsys, tmp_path):
     (shown,) = [
         block.text
-        for block in load_page("docs/gitops.md").blocks("yaml")
+        for block in load_page("docs/installation/flux-or-argo-cd.md").blocks("yaml")
         if "kind: Reviewer" in block.text
     ]
     key = yaml.safe_load(shown.partition("---")[0])["spec"]["keys"][0]["publicKey"]

@@ -311,7 +311,10 @@ def test_doctor_reports_whether_agents_with_human_credentials_need_approval(spec
     )
     assert people.state is state
     assert "a person's credentials" in people.message
-    assert ("docs/install.md" in people.remedy, "environment production" in people.message) == (
+    assert (
+        "docs/installation/install.md" in people.remedy,
+        "environment production" in people.message,
+    ) == (
         state is FindingState.CHECK,
         state is FindingState.OK,
     )
@@ -378,7 +381,7 @@ def test_doctor_does_not_warn_about_agent_permissions_that_only_indirectly_allow
     assert {finding.state for finding in findings} == {FindingState.OK}
     [said] = [message for message in get_messages(findings, FindingState.OK) if "bypass" in message]
     assert said.endswith(
-        f"Permissions for everyday work allow these indirect ones: CanEnterPods ({MANUAL}posture.md#direct-and-indirect-bypasses)."
+        f"Permissions for everyday work allow these indirect ones: CanEnterPods ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses)."
     )
 
 
@@ -659,7 +662,7 @@ def test_doctor_does_not_rule_out_a_bypass_for_an_agent_that_has_its_users_permi
         said for said in get_messages(findings, FindingState.OK) if "no direct bypass" in said
     ]
     [found] = [finding for finding in findings if "whoever logs in" in finding.message]
-    assert "posture.md" in found.remedy
+    assert "check-for-bypasses.md" in found.remedy
 
 
 def test_doctor_reports_nothing_else_after_an_uninstall():

@@ -279,7 +279,8 @@ class TestApplyingThePlan:
             "default",
         )
         assert (
-            f"An administrator must use break-glass ({MANUAL}breaking-glass.md)" in event["message"]
+            f"An administrator must use break-glass ({MANUAL}operations/break-glass.md)"
+            in event["message"]
         )
 
     def test_agent_is_reported_as_restricted_once_its_admission_policies_are_loaded(

@@ -1,4 +1,4 @@
-{{- /* `helm test` (docs/install.md): a throw-away agent asks for the deletion of a throw-away namespace, as a dry run, and has to be held back.
+{{- /* `helm test` (docs/installation/install.md): a throw-away agent asks for the deletion of a throw-away namespace, as a dry run, and has to be held back.
        All hooks bear one name: `helm test --logs` asks for the logs of a pod of each one's name. Nothing of it is there but while the test
        runs, since uninstalling would leave it. Out of the cluster there are no pods: everything but the pod is there for whoever runs `countersign selftest` by hand. */}}
 {{- define "countersign.selftest.meta" -}}

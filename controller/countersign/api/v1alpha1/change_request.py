@@ -1,7 +1,7 @@
 """The ChangeRequest schema: the record that the webhook creates when it denies a protected change,
 and that reviewers approve.
 
-The spec's fields are in the same order as in the signed statement (docs/signed-text.md), so that
+The spec's fields are in the same order as in the signed statement (docs/reference/signature-format.md), so that
 order must never change.
 """
 

@@ -146,7 +146,7 @@ def _warn_of_gitops_account(account: str) -> None:
         Terminal(sys.stderr).print_line(
             style_yellow(
                 f"Warning: {account} belongs to {tool}, which acts for everybody. If it is an agent, Countersign also denies some of people's syncs and changes, "
-                f"and nobody can approve those. To require approval for what {tool} deletes, set protectFrom: Everyone instead: {MANUAL}gitops.md#agents-with-an-argo-cd-token"
+                f"and nobody can approve those. To require approval for what {tool} deletes, set protectFrom: Everyone instead: {MANUAL}installation/flux-or-argo-cd.md#agents-with-an-argo-cd-token"
             )
         )
 

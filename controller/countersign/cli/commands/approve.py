@@ -2,7 +2,7 @@
 the Approvals.
 
 To approve, a reviewer must answer a prompt in a terminal. No flag can skip it. Scripts can use
-kubectl and ssh-keygen instead (docs/signing.md).
+kubectl and ssh-keygen instead (docs/reviewing/terminal.md).
 """
 
 from collections.abc import Sequence

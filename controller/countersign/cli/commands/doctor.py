@@ -74,9 +74,9 @@ _RETRY_REMEDY: Final = "run doctor again in a few seconds"
 _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
-    "WritesFail": f"exempt Countersign from the policy or quota named above, or repair its permissions with helm upgrade: {MANUAL}decision-log.md#the-stored-log",
+    "WritesFail": f"exempt Countersign from the policy or quota named above, or repair its permissions with helm upgrade: {MANUAL}reference/decision-log.md#the-stored-log",
     "Held": _RETRY_REMEDY,
-    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}posture.md#what-the-operator-cannot-see",
+    "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}security/check-for-bypasses.md#what-the-operator-cannot-see",
 }
 """Remedies by a condition's reason or type, for conditions whose own message names none."""
 _SYSTEM_ENVIRONMENT: Final = "system-namespaces"
@@ -92,7 +92,7 @@ _EXPECTED_CONDITIONS: Final = {
 _UNINSTALLED: Final = Finding(
     FindingState.FAILED,
     "NOT IN FORCE: Countersign is not installed, so nothing requires approval. Only its custom resources are left.",
-    f"install it again: {MANUAL}install.md. To remove what is left instead, see {MANUAL}upgrade.md#uninstall",
+    f"install it again: {MANUAL}installation/install.md. To remove what is left instead, see {MANUAL}installation/upgrade.md#uninstall",
 )
 _SEVERAL_BYPASSES_REMEDY: Final = "remove the agent from the role bindings named above, and bind the ClusterRole countersign-agent instead. For a remedy for each permission, run: kubectl countersign posture"
 _INDIRECT_BYPASSES: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
@@ -343,7 +343,7 @@ def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator
     held_conditions = [identity.conditions.current.get("Held") for identity in identities]
     if held_conditions and all(each and each.status == "True" for each in held_conditions):
         more = (
-            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}posture.md#direct-and-indirect-bypasses)."
+            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses)."
             if indirect
             else ""
         )
@@ -360,5 +360,5 @@ def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[F
     yield from warn_of_privileged_gitops_accounts(of_tools)
     if privileged_accounts := tuple(each for each in descriptions if each not in of_tools):
         message = "These privileged ServiceAccounts are not registered as agents, and may do more than agents:"
-        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}profiles.md#privileged-serviceaccounts"
+        remedy = f"if an AI agent uses one of them, register it as an AgentIdentity: {MANUAL}security/hardened-profile.md#privileged-serviceaccounts"
         yield Finding(FindingState.CHECK, message, remedy, privileged_accounts)

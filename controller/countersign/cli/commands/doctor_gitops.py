@@ -18,7 +18,7 @@ def warn_of_privileged_gitops_accounts(descriptions: Sequence[str]) -> Iterator[
             FindingState.CHECK,
             "These privileged ServiceAccounts belong to a GitOps tool. What an agent does through that tool's API or through Git does not count as the agent's:",
             "do not register them as agents, because some of people's syncs and changes would then be denied. "
-            f"Give agents no token that may delete or sync, or set protectFrom: Everyone: {MANUAL}gitops.md#agents-with-an-argo-cd-token",
+            f"Give agents no token that may delete or sync, or set protectFrom: Everyone: {MANUAL}installation/flux-or-argo-cd.md#agents-with-an-argo-cd-token",
             tuple(descriptions),
         )
 
@@ -39,7 +39,7 @@ def check_agents_access_to_gitops_secrets(
                 FindingState.CHECK,
                 f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} may access the Secrets of {tool} in the namespace {namespace}. "
                 f"With them, an agent can make {tool} delete data without approval.",
-                f"remove its permissions on Secrets in {namespace}: {MANUAL}limits.md#gitops-tools",
+                f"remove its permissions on Secrets in {namespace}: {MANUAL}introduction/limits.md#gitops-tools",
                 bypass=True,
             )
 

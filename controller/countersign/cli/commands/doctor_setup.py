@@ -24,7 +24,7 @@ from countersign.kube.words import format_truncated_list
 _LEASE_STALE_AFTER: Final = timedelta(minutes=1)
 """The operator renews its Lease every few seconds. The rest of this time allows for clock skew."""
 MAX_NAMES_LISTED: Final = 3  # The maximum number of names in one message
-AUDIT_REMEDY: Final = f"when your trial is over, set its spec.mode to Enforce: {MANUAL}trying.md"
+AUDIT_REMEDY: Final = f"when your trial is over, set its spec.mode to Enforce: {MANUAL}installation/roll-out-gradually.md"
 _NODE_LOG_PATHS: Final = frozenset(
     {"/var/log", "/var/log/pods", "/var/log/containers", "/var/lib/docker/containers"}
 )
@@ -82,7 +82,7 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
         "People need no approval, so neither does an AI agent that uses a person's credentials.",
         "require approval from people in production too: kubectl countersign protect NAMESPACE --from People. "
         "Elsewhere, --people-confirm lets them confirm with their own security key instead. "
-        f"Then give agents credentials of their own: {MANUAL}install.md#register-an-agent",
+        f"Then give agents credentials of their own: {MANUAL}installation/install.md#register-an-agent",
     )
 
 
@@ -98,7 +98,7 @@ def check_own_username(cluster: KubectlClient) -> Iterator[Finding]:
         yield Finding(
             FindingState.CHECK,
             f"You are {username}, which counts as a machine. It cannot be a reviewer or use break-glass, and protectFrom: People does not apply to it.",
-            f"give each person a username, and keep this kubeconfig away from agents: {MANUAL}clusters.md#give-each-person-a-username",
+            f"give each person a username, and keep this kubeconfig away from agents: {MANUAL}installation/supported-clusters.md#give-each-person-a-username",
         )
 
 
@@ -143,7 +143,9 @@ def check_namespace_owners(
         for kind, names in sorted(owned.items())
     )
     if others := owned.keys() - allowed - set(NAMESPACE_OWNER_KINDS):
-        remedy = f"{MANUAL}refused.md#owners-labels-and-annotations-of-a-namespace"
+        remedy = (
+            f"{MANUAL}reference/denials-explained.md#owners-labels-and-annotations-of-a-namespace"
+        )
         if listable := {kind for kind in others if "/" in kind}:
             remedy = f"upgrade the chart with --set 'namespaceOwners={{{','.join(sorted(allowed | listable))}}}': {remedy}"
         message = f"While protection is in force, only allowed kinds may own new namespaces. These kinds are not allowed, so their controllers cannot create namespaces: {', '.join(sorted(others))}. These kinds currently own namespaces:"
@@ -250,7 +252,7 @@ def check_log_collector(
     Log collectors have many names, but all of them mount the same directories of the nodes.
     """
     own_namespace = objects.own_namespace
-    remedy = f"send the logs of the pods in namespace {own_namespace} to a log store: {MANUAL}operations.md#ship-the-decision-log"
+    remedy = f"send the logs of the pods in namespace {own_namespace} to a log store: {MANUAL}operations/ship-the-decision-log.md"
     found = [get_namespaced_name(each) for each in daemon_sets or () if _is_log_collector(each)]
     if not found and any(map(_reports_log_stored, objects.environments)):
         return Finding(

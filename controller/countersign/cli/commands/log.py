@@ -267,7 +267,7 @@ def _read_witnesses(source: str | None, cluster: KubectlClient) -> list[Witness]
     if not witnesses:
         raise CountersignError(
             f"{source} refers to no record of a decision log. Pass change requests or the API server's audit log to --against, as JSON or CSV, not as YAML or a table. "
-            f"An audit log must have the annotations of requests that Countersign decided: {MANUAL}operations.md#compare-with-the-audit-log",
+            f"An audit log must have the annotations of requests that Countersign decided: {MANUAL}operations/ship-the-decision-log.md#compare-with-the-audit-log",
         )
     return witnesses
 

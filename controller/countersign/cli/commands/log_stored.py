@@ -28,7 +28,7 @@ def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
             raise
         raise NoRecordError(
             "This cluster stores no decision log, because Countersign is not installed there, or is an older version. "
-            f"Check the context, or pass a log file: {MANUAL}operations.md#read-and-verify-the-decision-log"
+            f"Check the context, or pass a log file: {MANUAL}operations/ship-the-decision-log.md#read-and-verify-the-decision-log"
         ) from None
     if log.is_empty:
         raise NoRecordError(

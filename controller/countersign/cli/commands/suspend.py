@@ -288,7 +288,7 @@ def _print_suspended_agents(
         )
     terminal.print_line(
         "The API server denies writes, exec, attach and port-forward (verified by a dry run). Reading still works.\n"
-        f"Sessions that are already open continue, and so do running pods and Jobs: {MANUAL}suspend.md#limits"
+        f"Sessions that are already open continue, and so do running pods and Jobs: {MANUAL}operations/suspend-an-agent.md#limits"
     )
 
 

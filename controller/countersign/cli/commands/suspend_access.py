@@ -140,7 +140,7 @@ class AgentPermissions:
             ):
                 terminal.print_line(
                     style_yellow(f"{name} uses the permissions of the person who runs it. "),
-                    f"If that person may impersonate or write admission policies, it can bypass the suspension. To be sure, revoke its credentials: {MANUAL}suspend.md#limits",
+                    f"If that person may impersonate or write admission policies, it can bypass the suspension. To be sure, revoke its credentials: {MANUAL}operations/suspend-an-agent.md#limits",
                 )
         if agent_names and self.rbac is None:
             terminal.print_line(

@@ -1,4 +1,4 @@
-"""The copy of the decision log that the cluster stores (docs/decision-log.md).
+"""The copy of the decision log that the cluster stores (docs/reference/decision-log.md).
 
 The log has two shares. Each is a ring: a fixed number of slots, each of which holds one segment, a
 DecisionLogSegment with the name SHARE-SLOT. All processes append batches of records to a share's

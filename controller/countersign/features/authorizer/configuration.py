@@ -1,5 +1,5 @@
 """Renders the two files that make an API server call our authorization webhook: its
-AuthorizationConfiguration and the kubeconfig for the webhook (docs/authorizer.md).
+AuthorizationConfiguration and the kubeconfig for the webhook (docs/security/authorizer.md).
 
 We render them as text, since people read them. Their strings are JSON, which YAML accepts. They
 contain no secrets. They only use fields that every Kubernetes with `apiserver.config.k8s.io/v1`

@@ -1,5 +1,5 @@
 """POST /authorize: the API server posts SubjectAccessReviews, and gets denials or no opinion
-(docs/authorizer.md).
+(docs/security/authorizer.md).
 
 If the service has no answer, we return an HTTP error, and the API server denies the access
 (`failurePolicy: Deny`). We never return a 500, since the API server would then send the request

@@ -1,5 +1,5 @@
 """Keeps the ConfigMap with the API server's authorizer files in sync with the AgentIdentities
-(docs/authorizer.md).
+(docs/security/authorizer.md).
 
 The chart creates the ConfigMap empty, so that uninstalling removes it. Agents may not write in our
 namespace.

@@ -1,1 +1,1 @@
-"""Configures coding tools to authenticate as an agent automatically (docs/autorun.md)."""
+"""Configures coding tools to authenticate as an agent automatically (docs/agents/coding-tools.md)."""

@@ -26,7 +26,7 @@ def check_files_are_not_temporary(plugin_path: str, kubeconfigs: Sequence[str]) 
     if _TOOL_CACHE_PATHS.search(plugin_path):
         raise CountersignError(
             f"The coding tools would run {plugin_path} to authenticate, but it is in a cache folder and may be deleted. "
-            f"Install the plugin permanently, then run autorun again: {MANUAL}install.md#install-the-plugin"
+            f"Install the plugin permanently, then run autorun again: {MANUAL}installation/install.md#install-the-plugin"
         )
     if passing := next(filter(_PER_SHELL_KUBECONFIGS.search, kubeconfigs), None):
         raise CountersignError(

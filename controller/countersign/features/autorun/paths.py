@@ -8,7 +8,7 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 
-AUTORUN_DOCS: Final = f"{MANUAL}autorun.md"
+AUTORUN_DOCS: Final = f"{MANUAL}agents/coding-tools.md"
 PLUGIN: Final = "kubectl-countersign"
 AUTORUN_HOME_DIR: Final = ".kube/countersign"
 MANAGED_DIR: Final = Path("/etc/countersign")

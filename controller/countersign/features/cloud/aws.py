@@ -45,7 +45,7 @@ def verify_aws_session(account: CloudAccount, environment: Mapping[str, str]) ->
     if not (arn := answer.findtext(_ARN)):
         raise CountersignError(
             f"AWS denied the token of {account}: {answer.findtext('.//{*}Code')}: {answer.findtext('.//{*}Message')}\n"
-            f"Ask the platform team to check the role's trust policy: {MANUAL}cloud-aws.md"
+            f"Ask the platform team to check the role's trust policy: {MANUAL}agents/cloud-access.md#set-up-aws"
         )
     longer = max(int(account.session.total_seconds()) + 1, _SHORTEST)
     if (

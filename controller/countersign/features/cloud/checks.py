@@ -50,7 +50,7 @@ def find_cloud_account_protection_gaps(
     if unknown := sorted({name for name, role in roles.items() if role} - dict(known).keys()):
         yield (
             f"A cloud trusts these ServiceAccounts, but they are not registered as cloud accounts: {format_truncated_list(unknown, _MAX_NAMES_SHOWN)}. Any pod that uses one gets its cloud role without approval.",
-            f"kubectl countersign add cloud-account {unknown[0]} (add --unsigned if its role cannot delete anything). See {MANUAL}cloud.md",
+            f"kubectl countersign add cloud-account {unknown[0]} (add --unsigned if its role cannot delete anything). See {MANUAL}agents/cloud-access.md",
         )
     # Compare only the end of the cloud role's name, since the tenant annotation is optional on AKS.
     if wrong := sorted({name for name, role in known if not role.endswith(roles.get(name, ""))}):

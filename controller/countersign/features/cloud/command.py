@@ -1,5 +1,5 @@
 """`kubectl countersign cloud`: runs a command with cloud credentials, once reviewers have approved
-it (docs/cloud.md).
+it (docs/agents/cloud-access.md).
 """
 
 import json

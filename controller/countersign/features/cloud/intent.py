@@ -137,7 +137,7 @@ def _read_plan_json(
     raise UnreadablePlanError(
         f"The plan {show_command[-1]} cannot be read: {why}\n"
         "It is read before the approval, without your cloud credentials. If its encryption key is in a cloud, "
-        f"an account that needs no approval must be allowed to use that key: {MANUAL}cloud.md#encrypted-plans"
+        f"an account that needs no approval must be allowed to use that key: {MANUAL}agents/cloud-access.md#encrypted-plans"
     )
 
 

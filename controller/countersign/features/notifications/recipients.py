@@ -1,5 +1,5 @@
 """The recipients of notifications, read from a mounted Secret: a directory with one file of URLs
-per recipient name (docs/notifications.md).
+per recipient name (docs/administration/notify-reviewers.md).
 """
 
 import re

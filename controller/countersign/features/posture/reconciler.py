@@ -1,5 +1,5 @@
 """Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events
-(docs/posture.md).
+(docs/security/check-for-bypasses.md).
 
 It runs after each change of identities or of their roles and bindings, and once a minute, since other
 authorizers do not announce changes.

@@ -1,5 +1,5 @@
 """The web UI in which reviewers read change requests, and approve them with a passkey
-(docs/page.md).
+(docs/administration/set-up-web-ui.md).
 
 It makes no admission decisions.
 """

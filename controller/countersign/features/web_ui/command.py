@@ -49,7 +49,7 @@ def page_command(arguments: Sequence[str]) -> int:
     )
     if not found:
         raise CountersignError(
-            f"The web UI is not enabled in this cluster. To enable it, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}page.md). "
+            f"The web UI is not enabled in this cluster. To enable it, upgrade the chart with --set page.host=countersign.example.com ({MANUAL}administration/set-up-web-ui.md). "
             "To list pending requests in a terminal, run: kubectl countersign"
         )
     namespace = get_namespace(found[0])

@@ -96,7 +96,7 @@ def check_if_target_changed_or_deleted(
 
 def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: ChangeRequest) -> bool:
     """Whether an update has happened that counts as the deletion: the workload was scaled to zero,
-    or the Service lost its load balancer (docs/rules.md).
+    or the Service lost its load balancer (docs/reference/decision-rules.md).
     """
     if request.target.kind in SCALABLE_KINDS:
         # Older versions filed a scale to zero as a deletion request without `replicas`.

@@ -219,7 +219,7 @@ def _build_enough_reviewers_condition(
     if default is not None and default.registration is not Registration.CLOSED:
         remedy = "register more Reviewers, or require fewer approvals. Until then, Reviewers can be registered without approval."
     elif has_too_few_reviewers_to_add_another(required, len(people), len(cluster_state.reviewers)):
-        remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}breaking-glass.md). That is the emergency procedure for changes without approval."
+        remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}operations/break-glass.md). That is the emergency procedure for changes without approval."
     else:
         remedy = "register more Reviewers while enough are left to approve that, or require fewer approvals."
     return Condition(

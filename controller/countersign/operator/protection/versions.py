@@ -1,5 +1,5 @@
 """Detects whether an older version's webhook pods or webhook configuration are still in use, or are
-being rolled back to (docs/upgrade.md).
+being rolled back to (docs/reference/earlier-commits.md).
 """
 
 from contextlib import suppress

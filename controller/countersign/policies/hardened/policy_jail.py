@@ -1,7 +1,7 @@
 """`policy_jail`: uses API Priority and Fairness to block agents' writes to admission policies.
 
 Writes to admission policies skip all policies and webhooks, except those loaded from files on the
-API server's host (docs/static-manifest.md), which few clusters can have. Priority and Fairness
+API server's host (docs/security/static-manifest.md), which few clusters can have. Priority and Fairness
 exists on every cluster and runs before authorization, so it blocks a cluster-admin too. A priority
 level with no seats (a "jail", KEP-1040) never dispatches its one queued request, and answers 429 to
 all others. A FlowSchema assigns the agents' writes to admissionregistration.k8s.io to that level.

@@ -10,8 +10,8 @@ is deleted with the owning ClusterRole even when Countersign is not running. Nob
 ClusterRole an owner.
 
 The policy exists twice, under two names. The API server reloads policies about once a second, so an
-attacker must have both weakened at the same reload (docs/performance.md, the tamper race). A policy
-in a file on the API server's host removes that race (docs/static-manifest.md).
+attacker must have both weakened at the same reload (docs/reference/performance.md, the tamper race). A policy
+in a file on the API server's host removes that race (docs/security/static-manifest.md).
 """
 
 from typing import Final

@@ -179,7 +179,7 @@ def _build_deployment_scale_webhooks(
     """Matches `kubectl scale` of Deployments to zero. A Scale has no labels to select by.
 
     The entry for kube-system fails open: Gardener does not hibernate a cluster in which a webhook
-    could block the workloads there (docs/clusters.md).
+    could block the workloads there (docs/installation/supported-clusters.md).
     """
     rules = [ResourceRule("apps", ["deployments/scale"], ["UPDATE"])]
     conditions = [

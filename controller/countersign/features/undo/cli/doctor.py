@@ -37,7 +37,7 @@ def recommend_retaining_volumes(
         yield Finding(
             FindingState.CHECK,
             f"{' and '.join(sorted(tools))} can delete disks after an agent's commit, which Countersign does not see, and no environment retains volumes always.",
-            f"let the disks survive any deletion: kubectl countersign protect NAMESPACE --retain-volumes Always. See {MANUAL}undo.md#retain-volumes-always",
+            f"let the disks survive any deletion: kubectl countersign protect NAMESPACE --retain-volumes Always. See {MANUAL}operations/undo.md#retain-volumes-always",
         )
 
 
@@ -58,5 +58,5 @@ def check_agents_reading_secret_history(
         yield Finding(
             FindingState.CHECK,
             message,
-            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}history.md#where-entries-are-stored",
+            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}reference/change-history.md#where-entries-are-stored",
         )

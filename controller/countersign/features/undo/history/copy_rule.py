@@ -1,5 +1,5 @@
 """No copy, no destruction: an agent's write that destroys something of other people's is allowed
-only together with its copy (docs/history.md).
+only together with its copy (docs/reference/change-history.md).
 """
 
 from contextlib import suppress

@@ -1,5 +1,5 @@
 """Says what a write destroys, and in which environments the history owes a copy of it
-(docs/history.md, No copy, no destruction).
+(docs/reference/change-history.md, No copy, no destruction).
 """
 
 from collections.abc import Sequence

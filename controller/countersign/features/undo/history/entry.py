@@ -1,6 +1,6 @@
 """A history entry, which records one change, and its storage format.
 
-Later versions must be able to read this format (docs/history.md, Where entries are stored).
+Later versions must be able to read this format (docs/reference/change-history.md, Where entries are stored).
 
 An entry is a ConfigMap. Its annotation says who changed what, and its data has the body. A body
 that not every reader of ConfigMaps may see is `sealed`: it is stored in a Secret of the same name.

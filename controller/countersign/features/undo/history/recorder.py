@@ -1,4 +1,4 @@
-"""Records in the history the writes that the webhook allows (docs/history.md).
+"""Records in the history the writes that the webhook allows (docs/reference/change-history.md).
 
 /history calls it for most writes, and /validate and /rules for those that they decide (routing.py).
 """

@@ -1,4 +1,4 @@
-"""First copies, and each agent's share of the history for them (docs/history.md, First copies).
+"""First copies, and each agent's share of the history for them (docs/reference/change-history.md, First copies).
 
 An entry's header says what the write destroyed of an object that the agent did not create. Of the
 entries with the same agent, object and destroyed part, one is the first copy, and is never evicted.

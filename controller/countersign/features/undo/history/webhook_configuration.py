@@ -1,5 +1,5 @@
 """Builds the webhook configuration `countersign-history`, which selects the changes that the API
-server sends to the history (docs/undo.md).
+server sends to the history (docs/operations/undo.md).
 
 Ordinary work is allowed while the webhook is down. Only objects that are deleted under an approval
 wait for it, which is the exception to invariant 9.

@@ -1,5 +1,5 @@
 """Retains the bound volumes of environments with `retainVolumes: Always`, before anybody deletes
-their PVCs (docs/undo.md, Retain volumes always).
+their PVCs (docs/operations/undo.md, Retain volumes always).
 
 Everything that must outlive Countersign is in the volume's annotation (api/advance_retention.py).
 The reclaim policy Retain does the rest, so neither the webhook nor the operator has to run while a

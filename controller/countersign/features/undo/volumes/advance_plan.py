@@ -1,5 +1,5 @@
 """The rules of `retainVolumes: Always`, as pure functions: which volumes are retained in advance,
-and what their annotation must say (docs/rules.md, Retention of deleted data).
+and what their annotation must say (docs/reference/decision-rules.md, Retention of deleted data).
 
 A volume is in one of three states. Only the last two have a deadline:
 

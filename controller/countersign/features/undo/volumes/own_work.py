@@ -1,5 +1,5 @@
 """Retains the volumes that their creator may delete without approval, as own work
-(docs/history.md, Retained volumes).
+(docs/reference/change-history.md, Retained volumes).
 
 Such a deletion is allowed at once, and the disk is gone seconds later. So the operator retains the
 volume from the moment that it is bound.

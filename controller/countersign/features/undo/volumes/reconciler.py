@@ -1,5 +1,5 @@
 """Retains the data of approved deletions, so that people can undo them
-(docs/rules.md, Retention of deleted data).
+(docs/reference/decision-rules.md, Retention of deleted data).
 
 Before a deletion counts as approved, the operator sets its volumes to Retain, writes a deletion
 record, and extends the history webhook to cover the deletion. Only then does the admission webhook
