@@ -41,7 +41,10 @@ def main() -> int:
         with ExitStack() as baseline:
             unstored = _start_cluster(baseline, "unstored", progress)
             with progress.step(f"{DENIALS} denials on each"):
+                before = unstored.api.list(_SEGMENTS)
                 with_log, without = _time_denials(stored, unstored)
+            if unstored.api.list(_SEGMENTS) != before:
+                raise BenchError("the control plane for comparison has stored its log")
         print(f"\nA repeated denial: {with_log:.2f} ms with the stored log, {without:.2f} without")
         missed = misses_ratio("with the stored log", with_log / without, 1.05, "without it")
         _flood(stored, Path(stack.enter_context(TemporaryDirectory())), progress)

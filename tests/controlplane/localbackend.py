@@ -253,6 +253,10 @@ class LocalBackend:
         history = values.get("history", {})
         env["COUNTERSIGN_HISTORY"] = str(history.get("enabled", True)).lower()
         env["COUNTERSIGN_HISTORY_SECRETS"] = str(history.get("secrets", True)).lower()
+        env["COUNTERSIGN_HISTORY_MIB"] = str(history.get("sizeMiB", 128))
+        log = values.get("decisionLog", {})
+        env["COUNTERSIGN_STORED_LOG"] = str(log.get("stored", True)).lower()
+        env["COUNTERSIGN_STORED_LOG_MIB"] = str(log.get("sizeMiB", 16))
         env["COUNTERSIGN_DELETION_TRIGGERS"] = json.dumps(values.get("deletionTriggers", []))
         env["COUNTERSIGN_POLICY_JAIL"] = "true" if jailed else "false"
         return env
