@@ -63,12 +63,12 @@ Roles, certificates and other credentials:
 - Agents may not write bootstrap tokens
 - Agents may not change the ConfigMaps aws-auth and extension-apiserver-authentication
 - Agents may not request, approve or sign certificates that authenticate to the cluster
+- "countersign authorizer: agents may not …"
 Webhooks, APIServices and flow control:
 - Agents may not write FlowSchemas or PriorityLevelConfigurations
 - Agents may not create webhooks for kube-countersign.dev, authentication.k8s.io or authorization.k8s.io, or for all API groups
 - Agents may not write APIServices
 - Agents may not delete webhook configurations or remove webhooks from them
-- "countersign authorizer: agents may not …"
 - the server has received too many requests and has asked us to try again later
 Emptying a protected namespace:
 - Agents may not delete whole collections (deletecollection)
