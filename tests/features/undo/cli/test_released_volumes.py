@@ -303,7 +303,7 @@ def test_discard_of_a_namespace_deletes_all_its_released_disks(cluster):
     assert "the retained data of namespace shop" in cluster.shown
 
 
-def replace_pvc_of_a_workload(cluster, **spec):
+def replace_pvc_of_a_workload(cluster, owns="", **spec):
     pod = {"volumes": [{"persistentVolumeClaim": {"claimName": "data-0"}}]}
     old = build_manifest("StatefulSet", "db", "shop", "apps/v1", template={"spec": pod}, **spec)
     cluster.add_retained_deletion("shop", claims=1, copies=[old])
@@ -311,11 +311,17 @@ def replace_pvc_of_a_workload(cluster, **spec):
     cluster.add_bound_disk()
     cluster.objects["persistentvolumes", "", "new-data-0"]["metadata"] = {"name": "new-data-0"}
     cluster.put(old | {"metadata": old["metadata"] | {"uid": "newer"}})
+    if owns:
+        claim = cluster.get_objects_by_name("persistentvolumeclaims").get(owns)
+        claim = claim or build_manifest("PersistentVolumeClaim", owns, "shop")
+        owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "newer"}
+        cluster.put(claim | {"metadata": claim["metadata"] | {"ownerReferences": [owner]}})
     return cluster.undo("shop", yes=True, replace=True, accept_loss=True)
 
 
-def test_replaced_pvc_keeps_its_disk_and_its_workload_is_recreated(cluster):
-    assert replace_pvc_of_a_workload(cluster) == 0
+@pytest.mark.parametrize("owns", ["", "data-0"])
+def test_replaced_pvc_keeps_its_disk_and_its_workload_is_recreated(cluster, owns):
+    assert replace_pvc_of_a_workload(cluster, owns) == 0
     assert cluster.get_bound_pvcs() == {"data-0": "pv-shop-1-0"}
     assert cluster.patches["new-data-0"]["spec"] == {"persistentVolumeReclaimPolicy": "Retain"}
     assert "whose reclaim policy is now Retain" in cluster.shown
@@ -328,6 +334,13 @@ def test_pvc_is_not_replaced_if_its_workload_would_take_pvcs_along(cluster):
             cluster, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete"}
         )
     assert cluster.get_bound_pvcs() == {"data-0": "new-data-0"}
+
+
+def test_pvc_is_not_replaced_if_its_workload_owns_another_pvc(cluster):
+    with pytest.raises(CountersignError, match="would delete its PVCs"):
+        replace_pvc_of_a_workload(cluster, owns="other")
+    assert cluster.get_bound_pvcs()["data-0"] == "new-data-0"
+    assert "new-data-0" not in cluster.patches
 
 
 def test_unretain_asks_first_and_reports_a_volume_that_it_cannot_change(

@@ -323,6 +323,22 @@ def test_immutable_newer_object_is_deleted_only_with_the_flag(shop):
     )
 
 
+@pytest.mark.parametrize("depth", [0, 2])
+def test_immutable_newer_object_that_owns_a_pvc_is_not_deleted(shop, depth):
+    recreate(shop, SETTINGS, KIRO, data={"a": "2"})
+    owner = shop.read(SETTINGS)
+    for number, kind in enumerate(["Ledger"] * depth + ["PersistentVolumeClaim"]):
+        owned = build(kind, f"owned-{number}", metadata={"ownerReferences": [refer_to(owner)]})
+        owner = shop.create(owned)
+
+    def keep_immutable(_document):
+        raise KubectlError("invalid", "ConfigMap is invalid: data: field is immutable")
+
+    shop.mutate = keep_immutable
+    assert (shop.undo(replace=True), shop.calls) == (1, [])
+    assert "deleting it would delete its PVCs" in shop.shown
+
+
 @pytest.mark.parametrize(
     ("newer", "is_replaced"),
     [
@@ -490,7 +506,7 @@ def test_changes_says_what_is_undone_and_what_is_gone(shop):
     said = shop.changes(by="kiro")
     for name, verdict in (
         ("settings", "already undone"),
-        ("own", "no: the object was not found"),
+        ("own", r"yes \(earlier changes: no: the object was not found\)"),
         ("new", "yes, with --created"),
     ):
         assert re.search(f"shop/{name} +\\d +{verdict}", said), said

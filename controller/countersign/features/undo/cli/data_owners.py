@@ -1,6 +1,6 @@
 """Keeps `undo` from deleting an object whose PVCs the garbage collector would delete with it."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.live_objects import list_all_pages
@@ -23,26 +23,49 @@ def spare_owners_of_pvcs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> l
     ]
 
 
+def check_replacement_spares_pvcs(
+    cluster: KubectlClient, step: UndoStep, *, retained: Collection[str] = ()
+) -> None:
+    """Raises KubectlError if deleting the live object, to create it again, could delete a PVC.
+
+    `retained` are the UIDs of PVCs that may go, because the caller retains their volumes.
+    """
+    owners = _find_owners_of_pvcs(cluster, step.place.namespace, ignored=retained)
+    if danger := _explain_danger_to_pvcs(step, owners):
+        raise KubectlError(
+            f"The newer {step.place.display_name} was not replaced, because {danger}. Delete it yourself if you are sure, then run the same command again."
+        )
+
+
 def _spare_if_owner(step: UndoStep, owners: set[str] | None) -> UndoStep:
-    policy = get_string(step.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
-    if owners is None:
-        why = "it is new, but undo cannot read which PVCs would be deleted with it"
-    elif policy == "Delete" or get_uid(step.live) in owners:
-        why = "it is new, but deleting it would delete its PVCs"
-    else:
+    danger = _explain_danger_to_pvcs(step, owners)
+    if not danger:
         return step
-    why += ". Delete it yourself if you are sure"
+    why = f"it is new, but {danger}. Delete it yourself if you are sure"
     return step._replace(action=UndoAction.STAYS, note=why, left=why)
 
 
-def _find_owners_of_pvcs(cluster: KubectlClient, namespace: str) -> set[str] | None:
+def _explain_danger_to_pvcs(step: UndoStep, owners: set[str] | None) -> str:
+    """Returns "" if deleting the live object deletes no PVC."""
+    if owners is None:
+        return "undo cannot read which PVCs would be deleted with it"
+    policy = get_string(step.live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+    if policy == "Delete" or get_uid(step.live) in owners:
+        return "deleting it would delete its PVCs"
+    return ""
+
+
+def _find_owners_of_pvcs(
+    cluster: KubectlClient, namespace: str, *, ignored: Collection[str] = ()
+) -> set[str] | None:
     """The UIDs of the owners of the namespace's PVCs, and of their owners. "" means all namespaces.
     None if they cannot be read.
     """
     claims = ObjectLocation("", "v1", CLAIMS, namespace, "")
     uids: set[str] = set()
     try:
-        dependents = list(list_all_pages(cluster, claims.collection_path))
+        listed = list_all_pages(cluster, claims.collection_path)
+        dependents = [each for each in listed if get_uid(each) not in ignored]
         while dependents:
             dependent = dependents.pop()
             for owner in get_list(dependent, "metadata", "ownerReferences"):

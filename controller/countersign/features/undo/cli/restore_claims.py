@@ -16,6 +16,7 @@ from countersign.api.names import (
 )
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.terminal import Terminal
+from countersign.features.undo.cli.data_owners import check_replacement_spares_pvcs
 from countersign.features.undo.cli.live_objects import read_live_objects
 from countersign.features.undo.cli.restore_objects import ObjectRestorer
 from countersign.features.undo.cli.retained_records import (
@@ -230,6 +231,9 @@ def delete_conflicting_pvcs(
             raise CountersignError(
                 f"{user.place.display_name} uses a PVC that --replace would replace, and recreating the workload would delete its PVCs. Set its spec.persistentVolumeClaimRetentionPolicy.whenDeleted to Retain, then run the same command again."
             )
+        check_replacement_spares_pvcs(
+            cluster, user, retained=[get_uid(claim.live) for claim in claims]
+        )
     for claim in claims:
         volume = get_volume_name(claim.live)
         if volume and _is_retained_in_advance(cluster, volume):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from countersign.api.names import LABEL_ASIDE, RBAC
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_red, style_yellow
+from countersign.features.undo.cli.data_owners import check_replacement_spares_pvcs
 from countersign.features.undo.cli.live_objects import get_object_or_empty
 from countersign.features.undo.history.entry import (
     CREATE,
@@ -275,6 +276,7 @@ class ObjectRestorer:
                     raise KubectlError(
                         "A newer object has this name, and its immutable fields differ. To delete it and restore the original, run the same command with --replace."
                     ) from None
+                check_replacement_spares_pvcs(self._cluster, step)
                 self.back_up_and_delete(step)
         return step.live if step.action is UndoAction.FINISH else self._recreate_object(step)
 
