@@ -732,7 +732,7 @@ spec:
                 minimum: 1
                 type: integer
               expiresAt:
-                description: When the request expires, unless it has been approved.
+                description: When the request expires, even if it has been approved.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:

@@ -97,10 +97,10 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield "A new namespace may name these kinds in its `ownerReferences`. The Helm value `namespaceOwners` [allows more kinds](decision-rules.md#who-may-own-namespaces).\n"
     yield from (f"- `{kind}`" for kind in NAMESPACE_OWNER_KINDS)
     yield "\n## Agent rules\n"
-    yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. They apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](decision-rules.md#access-that-reviewers-can-approve). In Audit mode, some rules still deny the request, and the others only warn.\n"
+    yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. [Almost all](decision-rules.md#agent-rules) apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](decision-rules.md#access-that-reviewers-can-approve). While no environment is in Enforce mode, some rules still deny the request. The others allow it, most of them with a warning.\n"
     yield "| Rule | In Audit mode | Message |\n|---|---|---|"
     for row in list_rules():
-        yield f"| `{row.name}` | {'denies' if row.denies_in_audit else 'warns'} | {escape(row.denial_message)} |"
+        yield f"| `{row.name}` | {'denies' if row.denies_in_audit else 'allows'} | {escape(row.denial_message)} |"
     yield "\n## Everyday tasks that need a person\n"
     yield "An agent can do these tasks after one approval:\n"
     yield from (f"- {job.title}" for job in jobs.JOBS if job.signatures)

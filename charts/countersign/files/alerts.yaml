@@ -8,7 +8,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: 'The API server gets no answer from Countersign''s webhook'
-      description: 'All protected changes are denied, even approved ones. Everything else works. Read the condition InForce of the ProtectedEnvironment default, and check the webhook''s pods.'
+      description: 'All protected changes are denied, even approved ones, and so is every exec of an agent. Ordinary work continues, but is not recorded for undo. Read the condition InForce of the ProtectedEnvironment default, and check the webhook''s pods.'
       runbook: docs/operations.md#countersignwebhookunreachable
   - alert: CountersignReplicaDown
     expr: up{job=~".+/countersign-(webhook|operator)"} == 0

@@ -26,7 +26,7 @@ AUTOSCALERS: Final = (
 IDENTITIES: Final = GroupResource(GROUP, "agentidentities")
 REVIEWERS: Final = GroupResource(GROUP, "reviewers")
 ENVIRONMENTS: Final = GroupResource(GROUP, "protectedenvironments")
-_NO_LOSSES: Final = Losses()
+_NOT_COUNTED: Final = Losses()
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,9 +40,9 @@ class ProtectedKind:
     Never change it, since webhook replicas find change requests by name.
     """
     namespaced: bool = False
-    losses: Losses | None = _NO_LOSSES
-    """The data that is permanently lost with one object. None means that the PVCs deleted with it
-    must be counted.
+    losses: Losses | None = _NOT_COUNTED
+    """The data that is permanently lost with one object. By default it is unknown, and is never
+    counted. None means that the PVCs deleted with the object must be counted.
     """
     namespace_field_path: tuple[str, ...] = ()
     """For a cluster-scoped kind, the path of the field that names the object's namespace.
@@ -146,7 +146,7 @@ CREATOR_TRACKED_KINDS: Final = frozenset(
 )
 """Kinds on which the API server validates the created-by annotation (policies/metadata.py).
 
-On other kinds, anybody can write this annotation.
+It does so on namespaces too. On other kinds, anybody can write this annotation.
 """
 
 SCALABLE_KINDS: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)

@@ -172,8 +172,8 @@ class Selector:
         return not self.match_labels and not self.match_expressions
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        # A loop is faster than all(), which matters because each decision evaluates the selector of
-        # every environment.
+        # A loop is faster than all(), which matters in a cluster with many environments and
+        # namespaces.
         for key, value in self.match_labels.items():
             if labels.get(key) != value:
                 return False

@@ -178,14 +178,21 @@ def _find_barred(request: ChangeRequest, snapshot: Snapshot, who: Actor | None) 
     if isinstance(who, Agent):
         names.update(who.sponsors)
     barred = frozenset(casefold_username(name) for name in names)
+    return barred | _find_aliases(barred, request.requester.username, snapshot)
 
-    # One person may have several usernames, and two Reviewers.
-    people = barred | {casefold_username(request.requester.username)}
-    other_names: set[str] = set()
+
+def _find_aliases(barred: frozenset[str], first_requester: str, snapshot: Snapshot) -> set[str]:
+    """All names of the Reviewers that belong to these people.
+
+    One person may have several usernames, and two Reviewers. `barred` has usernames and the names
+    of Reviewers, since a sponsor can be given as either.
+    """
+    people = barred | {casefold_username(first_requester)}
+    aliases: set[str] = set()
     for reviewer in snapshot.reviewers.values():
         if reviewer.meta.name in barred or not people.isdisjoint(reviewer.known_as):
-            other_names.update(reviewer.known_as)
-    return barred | other_names
+            aliases.update(reviewer.known_as)
+    return aliases
 
 
 def _find_current_sponsors(request: ChangeRequest, snapshot: Snapshot) -> set[str]:

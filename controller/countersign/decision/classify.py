@@ -157,7 +157,7 @@ ProtectedChange: TypeAlias = Deletion | NamespaceRelabel | ConfigResourceWrite |
 def classify_request(request: Request) -> Classified:
     """The class of a request; `UnrecognizedRequest` if no case fits.
 
-    All kinds of objects have the same class for deletions: decision/coverage.py counts the losses.
+    All kinds of objects have the same class for deletions: decision/coverage.py tells them apart.
 
     An update that has no class of its own counts as a deletion. The API server sends us only those
     that scale an object to zero, or after which a controller deletes it (policies/webhooks/).

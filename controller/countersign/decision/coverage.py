@@ -63,6 +63,7 @@ def find_environments_for_deletion(
         return _find_environments_for_undo_data(deletion, snapshot)
 
     # Every environment protects data. Each one chooses which other kinds it protects.
+    # An unknown number of volumes (None) counts as data.
     destroys_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
     kinds = {kind}
     if losses:

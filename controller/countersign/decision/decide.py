@@ -80,7 +80,7 @@ class DecisionFacts:
     created: datetime | None = None
     """The target's creationTimestamp."""
     losses: Mapping[Target, Losses] = field(default_factory=dict)
-    """The losses of the target and of its namespace, if a live read has counted them."""
+    """The losses of the target and of its namespace, if they have been counted."""
     unapprovable: bool = False
     """The change requires the approval of the environment `default`, which is missing."""
 

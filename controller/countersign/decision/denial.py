@@ -6,9 +6,9 @@ While an agent's request is pending, only objects managed by Helm get that warni
 only its own request, because we do not know what happened to other requests of the same command.
 
 An eager agent runs every command that it reads. The message for agents therefore contains no
-command that approves, and the only change that it suggests is annotating the agent's reason. An
-agent may also use a person's credentials, so the message for people first tells agents to stop. A
-reviewer's comment on a rejection appears only in the change request's status.
+command that approves, and suggests only changes that destroy nothing, such as annotating the
+agent's reason. An agent may also use a person's credentials, so the message for people first tells
+agents to stop. A denial never quotes a reviewer's comment.
 """
 
 from collections.abc import Mapping, Sequence

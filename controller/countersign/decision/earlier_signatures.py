@@ -10,8 +10,8 @@ from countersign.decision.quorum import RequestPhase, evaluate_change_request
 def explain_how_previous_request_ended(request: ChangeRequest, facts: DecisionFacts) -> str:
     """Says how the previous round ended.
 
-    Every denial includes this, because the API server may call the webhook twice for one request
-    and show only the second response.
+    Every denial of a pending request includes this, because the API server may call the webhook
+    twice for one request, and show only the second response.
     """
     if request.round == 1:
         return _explain_outdated_approval(request, facts)

@@ -36,7 +36,7 @@ from countersign.kube.times import format_time
 MAX_APPROVALS: Final = 1000
 """The maximum number of approvals that count for one request, the earliest first.
 
-This limits the verification work. Each person can add only one.
+Each person can add only one. Rejections have no limit, so that nobody can push one out.
 """
 
 
@@ -146,6 +146,8 @@ def evaluate_change_request(
         return end("its target object was changed")
     if request.undone:
         return end("the change was undone")
+    # A deletion's approval outlasts its first use: it names one UID, and a namespace's approval must
+    # go on covering its contents.
     if request.executed and request.operation != Operation.DELETE:
         return end("the change was made")
     if losses is not None and losses.exceed_approved_losses(request.losses):
@@ -275,7 +277,8 @@ def _needs_extra_approval(request: ChangeRequest, snapshot: Snapshot, who: Actor
     """Whether the requester is a machine, or uses a username that no Reviewer has.
 
     The person behind such an account, for example a shared admin account, might be one of the
-    approvers (invariant 3).
+    approvers (invariant 3). The request's `required` includes the extra approval as of its opening.
+    This asks again, because the requester's Reviewer may have been removed since.
     """
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return True

@@ -38,7 +38,6 @@ class Request:
     """May be empty, for deletecollection and generateName."""
     user: UserInfo
     object: JsonObject | None
-    """Parsed by `document.parse`, like `old_object`."""
     old_object: JsonObject | None
     dry_run: bool
     is_revocation: bool = False

@@ -19,7 +19,7 @@ class Reason(StrEnum):
     CONFIRMED = "Confirmed"
     # Allowed: the deletion of the object's whole namespace is already approved
     COVERED = "CoveredByNamespace"
-    ACCEPTED = "Accepted"  # Allowed: a valid write to one of our custom resources
+    ACCEPTED = "Accepted"  # Allowed: a valid Approval
     GLASS_BROKEN = "GlassBroken"  # Allowed: a person has activated break-glass
     UNCHECKED = "Unchecked"  # Allowed: a revocation on which Countersign could not decide
     PENDING = "Pending"  # Denied: waiting for approval
@@ -32,8 +32,8 @@ class Reason(StrEnum):
     # Denied: an agent would destroy something of other people's that the history cannot copy
     NO_COPY = "NoCopy"
     LIMITED = "Limited"  # Denied: too many change requests are open, so no new one was opened
-    # Denied (allowed for our custom resources): a dry run that would require approval. No change
-    # request was created.
+    # Denied: a dry run that would require approval. No change request was created. It is allowed
+    # with a warning for our custom resources, and for a machine's change of a namespace's labels.
     DRY_RUN = "DryRun"
     FORBIDDEN = "Forbidden"  # Denied: the request is never allowed, even with approval
     # Denied: agents are locked out after tampering with Countersign, until a person lifts the

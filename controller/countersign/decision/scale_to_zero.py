@@ -24,13 +24,14 @@ from countersign.kube.document import JsonObject, get_mapping, get_uid
 _ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas': 0}})}"
 
 
-def match_earlier_workload_deletion_request(
+def bind_workload_deletion(
     deletion: Deletion, request: Request, requester_key: str, snapshot: Snapshot, now: datetime
 ) -> Deletion:
-    """The deletion with the digest that this requester requested earlier, if there is one.
+    """Return the deletion of a workload with the digests that an approval must have.
 
-    So a changed replica count does not make a new act. If the request scales to zero, the result
-    includes that change.
+    1. If this requester has asked for the deletion before, it gets that request's digest, so that a
+       changed replica count does not make a new act.
+    2. If the request only scales to zero, it also gets the digests of that act, in `scale_to_zero`.
     """
     live = request.old_object
     if live is None or deletion.kind not in SCALABLE_KINDS or deletion.is_triggered:

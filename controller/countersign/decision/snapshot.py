@@ -1,4 +1,8 @@
-"""An immutable view of the cluster at one moment, from which a decision is made."""
+"""The read-only view of the cluster from which a decision is made.
+
+A snapshot of the cache shares some of its dictionaries, so it can change across an `await`
+(cache/store.py). The decision core never awaits.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

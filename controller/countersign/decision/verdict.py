@@ -16,12 +16,12 @@ from countersign.decision.response import Reason
 
 @dataclass(frozen=True, slots=True)
 class AllowVerdict:
-    """Allow the request, if a live read confirms the decision."""
+    """Allow the request. If the decision core says so, a live read must confirm it."""
 
     reason: Reason
     environments: Environments = ()
     change_request: ChangeRequest | None = None
-    """The approved change request, if the reason is an approval or a confirmation."""
+    """The approved or confirmed change request. For a dry run, the pending one if there is any."""
     state: RequestState | None = None
 
 

@@ -1,7 +1,7 @@
 """Decodes the API server's AdmissionReviews (admission.k8s.io/v1), and encodes the responses.
 
-Identity fields have no defaults: a review without a username is rejected, never read as an empty
-user.
+A review without a username is rejected, never read as an empty user. `groups` and `extra` may be
+missing, because the API server leaves out empty ones.
 """
 
 import re

@@ -9,7 +9,7 @@ _CHUNK_BYTES: Final = 65_536
 
 
 def measure_unescaped_json_length(chunk: bytes) -> int:
-    """The length, with each escape counted as one character.
+    """The length, with each six-character escape of a single byte counted as one character.
 
     The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
     object.

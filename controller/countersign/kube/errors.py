@@ -6,8 +6,9 @@ class CountersignError(Exception):
 
 
 class CannotDecideError(CountersignError):
-    """Countersign could not decide. The request is then always denied, with a distinct reason and
-    metric.
+    """Countersign could not decide.
+
+    The request is then denied with a distinct reason and metric, unless it is a revocation.
     """
 
 

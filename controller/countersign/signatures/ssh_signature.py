@@ -16,7 +16,8 @@ stricter:
 
 The bytes of a signature do not identify it. From an ECDSA signature (r, s), anybody can compute
 (r, n - s), which is also valid (`ssh-keygen` creates and accepts both). It proves the same text
-with the same key, so this is harmless as long as no code compares the bytes of signatures.
+with the same key, so this is harmless as long as different bytes only make us verify a signature
+again, as they do for rejections (decision/votes.py).
 """
 
 import hashlib

@@ -146,7 +146,10 @@ async def _open_change_request(
 
 
 async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool:
-    """Anybody can post a forged review for an invented object. Raises CannotDecideError."""
+    """Whether an object with the target's UID exists. Raises CannotDecideError.
+
+    Anybody can post a forged review for an invented object.
+    """
     target = facts.change.target
     if get_change_operation(facts.change) == "CREATE":
         return True
@@ -184,10 +187,10 @@ def deny_invalid_custom_resource(request: Request, evaluation: Evaluation) -> Ad
     return annotate_answer(request, evaluation.facts.snapshot, DenyVerdict(Reason.INVALID), answer)
 
 
-def deny_after_error(admission: Admission, answer: AdmissionAnswer) -> AdmissionAnswer:
-    """Deny after an error. The record names the requester, if the cache can identify them.
+def answer_after_error(admission: Admission, answer: AdmissionAnswer) -> AdmissionAnswer:
+    """Deny after an error, but allow a revocation if the failure is ours.
 
-    A failure of ours does not stop a revocation.
+    The record names the requester, if the cache can identify them.
     """
     request = admission.request
     verdict: AllowVerdict | DenyVerdict = DenyVerdict(answer.reason)

@@ -49,7 +49,7 @@ from countersign.decision.lockout import People
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import Reason
-from countersign.decision.scale_to_zero import match_earlier_workload_deletion_request
+from countersign.decision.scale_to_zero import bind_workload_deletion
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_own_work_retention, get_retention_period
 from countersign.decision.verdict import (
@@ -181,9 +181,7 @@ class ChangeEvaluator:
         who = snapshot.directory.identify_user(request.user)
         counted = losses.get(change.target)
         if isinstance(change, Deletion):
-            change = match_earlier_workload_deletion_request(
-                change, request, who.key, snapshot, now
-            )
+            change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
                 counted = None  # Scaling to zero deletes no PVCs.
         config = None

@@ -71,7 +71,7 @@ class PrometheusMetrics:
         )
         self._by_rule = Counter(
             "countersign_rule_refusals_total",
-            "Requests of agents that an agent rule denied. Without dry runs.",
+            "Requests that an agent rule denied, also those that wait for approval. Without dry runs.",
             ["rule"],
             registry=self._registry,
         )

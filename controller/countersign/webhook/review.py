@@ -1,6 +1,7 @@
 """Takes one admission review from the request to the answer, in five steps:
 
-1. Identify the requester, and classify the request.
+1. Identify the requester, and classify the request. A new Approval is verified and answered here
+   (approvals.py), as is every request whose answer no approval could change.
 2. Decide from the cache.
 3. Before an allow, decide again from a live read (invariant 6).
 4. Build the answer. For a denial, open the change request. For an allow, copy to the history what
@@ -16,7 +17,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from countersign.api.protected_kinds import NAMESPACES, get_losses_known_without_counting
-from countersign.api.types import Losses, Target
+from countersign.api.types import ChangeRequest, Losses, Target
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.classify import (
@@ -57,9 +58,9 @@ from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.approvals import RecentApprovals, validate_approval
 from countersign.webhook.change_requests import ChangeRequestOpener
 from countersign.webhook.denials import (
+    answer_after_error,
     answer_denial,
     count_losses,
-    deny_after_error,
     deny_invalid_custom_resource,
 )
 from countersign.webhook.dependencies import WebhookDependencies
@@ -119,7 +120,7 @@ class AdmissionPipeline:
         return self._record(admission, answer, started)  # Step 5
 
     async def _fail_closed(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
-        """Run steps 1 to 4, and turn every error into a denial."""
+        """Run steps 1 to 4, and turn every error into a denial, except for a revocation."""
         history = self._dependencies.history
         try:
             answer = await self._decide(admission, rules=rules)
@@ -134,11 +135,11 @@ class AdmissionPipeline:
             answer = denial.deny_on_internal_error("an internal error; see the webhook's log.")
         else:
             return answer
-        return deny_after_error(admission, answer)
+        return answer_after_error(admission, answer)
 
     async def _decide(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
-        # Step 1: classify the request
-        protected = await self._classify(admission, rules=rules)
+        # Step 1: classify the request, and answer it unless it is a protected change
+        protected = await self._classify_or_answer(admission, rules=rules)
         if isinstance(protected, AdmissionAnswer):
             return protected
         if protected.request is not admission.request:
@@ -149,10 +150,10 @@ class AdmissionPipeline:
         if evaluation.findings.errors and not isinstance(evaluation.verdict, Forbidden):
             return deny_invalid_custom_resource(admission.request, evaluation)
 
-        # Step 3: confirm an allow, or a denial that a new Approval may have lifted
+        # Step 3: recheck an allow, or a denial that a new Approval may have lifted
         verdict = evaluation.verdict
         if isinstance(verdict, AllowVerdict) or self._has_recent_approval(verdict):
-            evaluation = await self._confirm(admission, evaluation)
+            evaluation = await self._recheck_live(admission, evaluation)
 
         # Step 4: build the answer
         answer = await self._build_answer(admission, evaluation)
@@ -160,7 +161,7 @@ class AdmissionPipeline:
             return add_rule_name_to_logs(answer, protected.rule)
         return answer
 
-    async def _classify(
+    async def _classify_or_answer(
         self, admission: Admission, *, rules: bool
     ) -> ProtectedRequest | AdmissionAnswer:
         """Step 1. Returns the answer at once if no approval could change it."""
@@ -202,7 +203,7 @@ class AdmissionPipeline:
             answer = denial.deny_unrecognized_request(
                 "The Approval is missing from the review. Report this to your platform team."
             )
-            return deny_after_error(admission, answer)
+            return answer_after_error(admission, answer)
         approval = self._dependencies.parsers.parse_approval(document)
         return await validate_approval(admission, approval, self._recent_approvals)
 
@@ -236,10 +237,11 @@ class AdmissionPipeline:
         live_read = await admission.read_live(query)
         return evaluate(live_read.snapshot)
 
-    async def _confirm(self, admission: Admission, evaluation: Evaluation) -> Evaluation:
+    async def _recheck_live(self, admission: Admission, evaluation: Evaluation) -> Evaluation:
         """Step 3."""
         evaluation = await self._decide_again(admission, evaluation)
-        if await wait_for_history(admission, evaluation):
+        had_to_wait = await wait_for_history(admission, evaluation)
+        if had_to_wait:
             # A reviewer may have rejected the change request while we waited.
             evaluation = await self._decide_again(admission, evaluation)
         return evaluation
@@ -256,33 +258,34 @@ class AdmissionPipeline:
         )
 
     async def _build_answer(self, admission: Admission, evaluation: Evaluation) -> AdmissionAnswer:
-        """Step 4."""
+        """Step 4. Decides again if another webhook call has just opened the change request."""
         for _ in range(MAX_LIVE_READS):
             verdict = evaluation.verdict
             if isinstance(verdict, AllowVerdict):
                 return await answer_allow(admission, evaluation, verdict)
-            result = await answer_denial(admission, self._opener, evaluation.facts, verdict)
-            if isinstance(result, AdmissionAnswer):
-                return replace(result, warnings=(*result.warnings, *evaluation.findings.warnings))
-            # Somebody else opened the change request first, and it may be approved already.
-            query = build_live_query(evaluation)
-            query = replace(query, requests=(*query.requests, result.meta.name))
-            evaluation = await decide_live(
-                admission, self._evaluator, evaluation.facts.change, query
-            )
+            match await answer_denial(admission, self._opener, evaluation.facts, verdict):
+                case AdmissionAnswer() as answer:
+                    warnings = (*answer.warnings, *evaluation.findings.warnings)
+                    return replace(answer, warnings=warnings)
+                case ChangeRequest() as already_open:  # It may even be approved by now.
+                    query = build_live_query(evaluation)
+                    query = replace(query, requests=(*query.requests, already_open.meta.name))
+                    evaluation = await decide_live(
+                        admission, self._evaluator, evaluation.facts.change, query
+                    )
         raise CannotDecideError(CONTENDED)
 
     def _record(
         self, admission: Admission, answer: AdmissionAnswer, started: float
     ) -> AdmissionAnswer:
-        """Step 5. If the decision log cannot be written, the request is denied."""
+        """Step 5. If the decision log cannot be written, only a revocation is allowed."""
         request = admission.request
         seconds = self._dependencies.clock.monotonic() - started
         if recorded := self._dependencies.record_decision(request, answer, seconds):
             answer = recorded
         else:
             failure = denial.deny_on_internal_error("the decision could not be recorded.")
-            answer = deny_after_error(admission, failure)
+            answer = answer_after_error(admission, failure)
         metrics = self._dependencies.metrics
         metrics.observe_decision(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
@@ -295,7 +298,11 @@ class AdmissionPipeline:
 
 
 def _must_count_pvcs(evaluation: Evaluation) -> bool:
-    """Whether a new change request's environments depend on the PVCs that go with the target."""
+    """Whether a new change request's environments depend on the PVCs that go with the target.
+
+    A namespace's environments depend only on its labels, so its PVCs are counted later, when the
+    change request is opened.
+    """
     change = evaluation.facts.change
     return (
         isinstance(evaluation.verdict, NeedsChangeRequest)

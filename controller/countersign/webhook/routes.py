@@ -44,7 +44,8 @@ class ReviewService(Protocol):
     ) -> AdmissionAnswer:
         """Decide, record and answer before `deadline` (on the clock of `time.monotonic`).
 
-        An exception becomes a denial without a record.
+        It answers and records its own errors. If it raises all the same, the route denies the
+        request without a record.
         """
 
 
@@ -60,7 +61,7 @@ def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> A
 
     @router.post(PATH)
     async def validate(request: HttpRequest) -> Response:
-        """Decide on a change that may require approval."""
+        """Decide on a change that may require approval. REVOCATION_PATH is routed here too."""
         review = decode_admission_review(await request.body())
         if request.scope["path"] == REVOCATION_PATH:
             review = replace(review, is_revocation=True)

@@ -194,7 +194,7 @@ class ChangeRequestSpec(Closed):
         ),
     ]
     expires_at: Annotated[
-        Time, Field(description="When the request expires, unless it has been approved.")
+        Time, Field(description="When the request expires, even if it has been approved.")
     ]
     statement: Annotated[
         str,

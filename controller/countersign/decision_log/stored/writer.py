@@ -101,7 +101,8 @@ class _ShareWriter:
         end = self.queue.end
         while self._stored_end < end:
             if not stopping and not self._budget.allows_write():
-                # If records waited for the budget, a killed process would lose minutes unnoticed.
+                # Drop the queued records, so that the next batch shows the gap. If they waited for
+                # the budget, a killed process would lose minutes unnoticed.
                 self.queue.remove_before(end)
                 return
             await self._write_batch(chain, stopped=False)

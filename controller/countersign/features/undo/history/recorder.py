@@ -105,7 +105,7 @@ class HistoryRecorder:
             return allow
         is_approved = allow.reason in BY_APPROVAL
         if is_approved and request.operation is Operation.DELETE:
-            return allow  # `record_approved_deletion` has recorded it.
+            return allow  # `record_approved_deletion` has recorded it, if it is to be kept.
         if not is_approved and not _is_requester_recorded(request, self._state.snapshot()):
             return allow
         return await self.record_or_deny(request, allow)
