@@ -5,7 +5,7 @@ from dataclasses import replace
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.cli.commands.show import print_request_batch, show_change_requests
 from countersign.presentation.request_view import parse_change_request_view
-from tests.cli.commands.test_wait import WaitingAgent
+from tests.cli.commands._waiting import WaitingAgent
 from tests.support.objects import NOW, build_approval, build_change_request, get_software_key
 from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namespace_deletion_request
 

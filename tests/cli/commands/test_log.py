@@ -125,7 +125,7 @@ class TestShow:
         }
         log = [
             "2026-11-22 21:00:00 INFO    countersign: listening",
-            '{"time":"2026-11-22T20:00:00.5Z","start":{"version":"0.1.0"},"replica":"a"}',
+            '{"time":"2026-11-22T20:00:00.5Z","start":{"version":"0.1.0"},"replica":"a","seq":0}',
             '{"time":"2026-11-22T20:00:01Z","lockdownLifted":"one","seq":1}',
             build_decision_line(),
             build_decision_line(**approval),

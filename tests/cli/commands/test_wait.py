@@ -2,12 +2,10 @@
 command once.
 """
 
-import io
 
 import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.cli.commands import wait as module
 from countersign.cli.commands.wait import (
     EXIT_EXPIRED,
     EXIT_REJECTED,
@@ -17,54 +15,16 @@ from countersign.cli.commands.wait import (
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
 from countersign.kube.errors import CountersignError
-from tests.support.objects import HOUR, NOW, build_approval, build_change_request
-from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namespace_deletion_request
-from tests.support.world import InMemoryCluster, ManualClock
+from tests.cli.commands._waiting import WaitingAgent
+from tests.support.objects import HOUR, NOW, build_change_request
+from tests.support.signing_desk import PAYMENTS, build_namespace_deletion_request
+from tests.support.world import ManualClock
 
 SHOP = build_namespace_deletion_request("shop", 1)
 
 
 def raise_connection_error(*_):
     raise KubectlError("The connection was refused.")
-
-
-class WaitingAgent:
-    """Simulates an agent that runs `wait`.
-
-    `then` lists what happens during each sleep. If the command sleeps after the last entry, the
-    test fails.
-    """
-
-    def __init__(self, folder, monkeypatch, *requests):
-        self.desk = FakeReviewKubectl(
-            *(requests or (build_change_request(),)), username="system:serviceaccount:agents:kiro"
-        )
-        self.world = InMemoryCluster(NOW)
-        self.told = io.StringIO()
-        self.sent = folder / "sent"
-        self.then = []
-        monkeypatch.setenv("HOME", str(folder))
-        monkeypatch.setattr(module.time, "sleep", lambda _: self.then.pop(0)())
-
-    def wait(self, *names, progress=False, command=True, status=7):
-        script = f"echo sent >> {self.sent}; exit {status}"
-        sent = ["sh", "-c", script] if command else []
-        return wait_for_approval_and_run(
-            self.desk,
-            names or (PAYMENTS,),
-            sent,
-            Terminal(self.told),
-            ManualClock(self.world),
-            show_progress=progress,
-        )
-
-    def decide(self, verdict=ReviewerVerdict.APPROVE, request=PAYMENTS):
-        self.desk.approvals.append(build_approval(self.desk.requests[request], verdict=verdict))
-        self.desk.write_status()
-
-    @property
-    def times_sent(self):
-        return len(self.sent.read_text().splitlines()) if self.sent.exists() else 0
 
 
 @pytest.fixture
