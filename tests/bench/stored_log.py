@@ -3,7 +3,7 @@ what a flood of denials costs etcd.
 
 The same denials go in turn to two control planes, of which one stores its log. Then denials flood
 that one until they have filled the share `all` twice. BENCH_LOG_MIB=16 uses the chart's default
-size, which takes half an hour, because a replica writes at most 1 MiB a minute.
+size, whose flood takes eight times as long.
 """
 
 from __future__ import annotations
