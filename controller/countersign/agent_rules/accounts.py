@@ -42,14 +42,14 @@ def get_service_account_namespace(user: UserInfo) -> str:
     return user.username.split(":")[2] if user.username.startswith(SERVICE_ACCOUNT_PREFIX) else ""
 
 
-def identify_agent_from_user(user: UserInfo, cluster_state: Snapshot) -> Agent | None:
+def identify_agent_from_user(user: UserInfo, snapshot: Snapshot) -> Agent | None:
     """Return the user as an agent, or None. In a namespace reserved for agents, even an
     unregistered ServiceAccount is an agent.
     """
-    who = cluster_state.directory.identify_user(user)
+    who = snapshot.directory.identify_user(user)
     if isinstance(who, Agent):
         return who
-    home = cluster_state.namespaces.get(get_service_account_namespace(user))
+    home = snapshot.namespaces.get(get_service_account_namespace(user))
     if (
         home is None
         or home.labels.get(LABEL_ACCOUNTS) != ALL_AGENTS

@@ -57,18 +57,18 @@ class BreakGlassReconciler:
         self._announced: BreakGlass | None = None
         self._is_broken = False
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
-        default, now = cluster_state.default_environment, self._clock.now()
+    async def reconcile(self, snapshot: Snapshot) -> None:
+        default, now = snapshot.default_environment, self._clock.now()
         glass = default.glass if default is not None else None
-        is_broken = is_break_glass_active(cluster_state, now)
+        is_broken = is_break_glass_active(snapshot, now)
         self._metrics.set_break_glass(is_broken)
         is_ahead = glass is not None and now < glass.since
         if default is not None and is_ahead and glass != self._announced:
-            await self._report(cluster_state, default, "GlassAnnounced", _CANCEL_COMMAND)
+            await self._report(snapshot, default, "GlassAnnounced", _CANCEL_COMMAND)
         if default is not None and is_broken and not self._is_broken:
-            await self._report(cluster_state, default, "GlassBroken")
+            await self._report(snapshot, default, "GlassBroken")
         if default is not None and self._is_broken and not is_broken:
-            await self._report(cluster_state, default, "GlassWhole")
+            await self._report(snapshot, default, "GlassWhole")
         self._announced, self._is_broken = glass, is_broken
 
     async def _report(

@@ -85,15 +85,15 @@ class SuspensionReconciler:
         self._seen: set[str] | None = None
         """The agents that this process has seen with a suspension."""
 
-    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Check and report each suspension. Return when to check again while one is still loading.
         Raises ApiError.
         """
-        concerned = self._find_identities_with_suspension(cluster_state)
+        concerned = self._find_identities_with_suspension(snapshot)
         # Update the change requests' conditions first: once an agent's suspension is removed, the
         # operator would no longer find the change requests that mention it.
         await self._mark_requests_of_suspended_agents(
-            cluster_state, {each.meta.name: each for each in concerned}
+            snapshot, {each.meta.name: each for each in concerned}
         )
         in_force: dict[str, bool] = {}
         waited, self._waiting = self._waiting, {}
@@ -105,7 +105,7 @@ class SuspensionReconciler:
             if identity.suspension:
                 in_force[identity.meta.name] = is_loaded
             if suspension is None or is_loaded == bool(identity.suspension):
-                await self._report_suspension_started_or_ended(identity, cluster_state.cluster.name)
+                await self._report_suspension_started_or_ended(identity, snapshot.cluster.name)
                 continue
             key = (identity.meta.uid, suspension.id)
             self._waiting[key] = waited.get(key, self._clock.monotonic())
@@ -113,7 +113,7 @@ class SuspensionReconciler:
                 await self._write_suspended_condition(
                     identity,
                     _build_suspension_unenforced_condition(suspension),
-                    cluster_state.cluster.name,
+                    snapshot.cluster.name,
                 )
         self._metrics.set_suspended_agents(in_force)
         if not concerned:
@@ -122,14 +122,14 @@ class SuspensionReconciler:
         is_soon = not all(map(self._has_policy_load_timed_out, self._waiting.values()))
         return self._clock.now() + POLL if is_soon else None
 
-    def _find_identities_with_suspension(self, cluster_state: Snapshot) -> list[AgentIdentity]:
+    def _find_identities_with_suspension(self, snapshot: Snapshot) -> list[AgentIdentity]:
         """The AgentIdentities that have a suspension, or the condition `Suspended`.
 
         Reading a condition is slow, so only the first pass reads those of all identities.
         """
         found = [
             each
-            for name, each in cluster_state.identities.items()
+            for name, each in snapshot.identities.items()
             if each.suspension
             or each.ended_suspension
             or (
@@ -138,7 +138,7 @@ class SuspensionReconciler:
             )
         ]
         self._seen = {*(self._seen or ()), *(each.meta.name for each in found)}
-        self._seen &= cluster_state.identities.keys()
+        self._seen &= snapshot.identities.keys()
         return sorted(found, key=lambda each: each.meta.name)
 
     def _has_policy_load_timed_out(self, since: float) -> bool:
@@ -245,12 +245,12 @@ class SuspensionReconciler:
         append_log_record(self._records, self._clock, suspension=written)
 
     async def _mark_requests_of_suspended_agents(
-        self, cluster_state: Snapshot, identities: Mapping[str, AgentIdentity]
+        self, snapshot: Snapshot, identities: Mapping[str, AgentIdentity]
     ) -> None:
         """Set a condition on the open change requests of suspended agents, and on those that
         would resume one, so that reviewers see the suspension. Remove it afterwards.
         """
-        for request in tuple(cluster_state.requests.values()) if identities else ():
+        for request in tuple(snapshot.requests.values()) if identities else ():
             names = request.requester.agents
             if request.target.kind == IDENTITIES:
                 names = (request.target.name,)

@@ -148,11 +148,11 @@ class WebhookHealthReconciler:
             ],
         )
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Report when the webhook becomes unreachable or reachable. The first result after a
         restart does not count as a change.
         """
-        now, default = self.condition, cluster_state.default_environment
+        now, default = self.condition, snapshot.default_environment
         self._metrics.set_webhook_unreachable(not now.holds)
         before, self._was_in_force = self._was_in_force, now.holds
         if default is not None and before is not None and now.holds != before:

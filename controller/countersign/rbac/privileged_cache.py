@@ -96,11 +96,11 @@ class LivePrivilegedAccounts:
         self._tracker = PrivilegedAccountTracker(rbac_cache, "")
         self._authorizers = authorizers
 
-    async def get_privileged_accounts(self, cluster_state: Snapshot) -> PrivilegedAccounts:
+    async def get_privileged_accounts(self, snapshot: Snapshot) -> PrivilegedAccounts:
         """Raises CannotDecideError."""
         self._check_synced()
         found = await self._tracker.get_current_privileged_accounts(
-            tuple(cluster_state.identities.values()), tuple(cluster_state.environments.values())
+            tuple(snapshot.identities.values()), tuple(snapshot.environments.values())
         )
         # Check again that the RBAC cache is synced: the call above may have waited, and
         # `get_current_privileged_accounts` falls back on its last result.

@@ -2,7 +2,6 @@
 command once.
 """
 
-
 import pytest
 
 from countersign.api.outcomes import ReviewerVerdict

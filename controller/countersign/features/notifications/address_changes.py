@@ -57,7 +57,7 @@ class AddressChangeReconciler:
         self._known: frozenset[Address] | None = None
         self._pending_deliveries: dict[Address, Delivery] = {}
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Reload the addresses, and notify those that were added or removed. Raises ApiError."""
         await self._load_addresses()
         if self._texts is None:
@@ -70,7 +70,7 @@ class AddressChangeReconciler:
             self._known = await self._secret.load_addresses()
         changed = self._known ^ self.recipients.list_all_addresses()
         for address in sorted(changed - self._pending_deliveries.keys()):
-            await self._notify_address_change(address, cluster_state)
+            await self._notify_address_change(address, snapshot)
         settled = frozenset(
             address
             for address, delivery in self._pending_deliveries.items()
@@ -100,19 +100,17 @@ class AddressChangeReconciler:
         for fault in self.recipients.errors:
             _log.error("notifications: %s", fault)
 
-    async def _notify_address_change(self, address: Address, cluster_state: Snapshot) -> None:
+    async def _notify_address_change(self, address: Address, snapshot: Snapshot) -> None:
         is_new = address in self.recipients.list_all_addresses()
         notification = (
             build_address_added_notification if is_new else build_address_removed_notification
-        )(address, cluster_state.cluster.name)
+        )(address, snapshot.cluster.name)
         self._pending_deliveries[address] = self._outbox.enqueue(
             f"address {address.name} {address.url}", notification, [address], self._clock.now()
         )
         if is_new:
             return
-        uid = (
-            cluster_state.default_environment.meta.uid if cluster_state.default_environment else ""
-        )
+        uid = snapshot.default_environment.meta.uid if snapshot.default_environment else ""
         sentence = f"A notification address of {address.name} was removed or is no longer valid. If that was not intended, restore it in Countersign's notification Secret."
         await self._event_recorder.record_event(
             build_environment_event(DEFAULT_ENVIRONMENT, uid, "AddressRemoved", sentence)

@@ -88,40 +88,40 @@ class RequestNotificationReconciler:
         ):
             self._reasons[name] = reason
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Queue and send the notifications that are due, and record who was notified. Raises
         ApiError.
         """
         now, recipients = self._clock.now(), self._get_recipients()
         changed = (
-            cluster_state.requests.keys()
+            snapshot.requests.keys()
             if recipients != self._last_recipients
-            else self._changed & cluster_state.requests.keys()
+            else self._changed & snapshot.requests.keys()
         )
         self._last_recipients, self._changed = recipients, set()
         if recipients.entries:
             for request in sorted(
-                (cluster_state.requests[name] for name in changed),
+                (snapshot.requests[name] for name in changed),
                 key=lambda request: request.meta.created or now,
             ):
-                self._queue_notification(request, cluster_state, recipients, now)
+                self._queue_notification(request, snapshot, recipients, now)
         self._outbox.flush(now)
         for name, pending in tuple(self._pending.items()):
-            if name in cluster_state.requests and (
+            if name in snapshot.requests and (
                 not pending.delivery.pending or now - pending.delivery.queued_at >= _OVERDUE
             ):
                 await self._statuses.write_status(
                     StatusReport(
                         "changerequests",
-                        cluster_state.requests[name].meta,
+                        snapshot.requests[name].meta,
                         (_build_notification_condition(pending),),
                     )
                 )
-            if name not in cluster_state.requests or not pending.delivery.pending:
+            if name not in snapshot.requests or not pending.delivery.pending:
                 del self._pending[name]
 
     def _queue_notification(
-        self, request: ChangeRequest, cluster_state: Snapshot, recipients: Recipients, now: datetime
+        self, request: ChangeRequest, snapshot: Snapshot, recipients: Recipients, now: datetime
     ) -> None:
         """Queue one notification for each stage of a request: to the eligible reviewers, and after
         the decision also to the requester and the sponsors.
@@ -139,8 +139,8 @@ class RequestNotificationReconciler:
             # Skip the work below early, since a newly elected leader goes through every change
             # request in the cluster.
             return
-        page = cluster_state.web_ui.host if cluster_state.web_ui else ""
-        able, confirmer = _select_reviewers_to_notify(request, cluster_state, now)
+        page = snapshot.web_ui.host if snapshot.web_ui else ""
+        able, confirmer = _select_reviewers_to_notify(request, snapshot, now)
         waits = stage == Outcome.PENDING
         if confirmer and waits and now - (request.meta.created or now) < _CONFIRMATION_GRACE:
             self._changed.add(name)  # check this change request again in the next reconcile
@@ -167,7 +167,7 @@ class RequestNotificationReconciler:
         if not waits:
             addresses |= recipients.find_user_addresses(
                 [request.requester.username, *request.requester.sponsors],
-                cluster_state.reviewers.values(),
+                snapshot.reviewers.values(),
             )
         without = tuple(
             reviewer.meta.name
@@ -180,7 +180,7 @@ class RequestNotificationReconciler:
 
 
 def _select_reviewers_to_notify(
-    request: ChangeRequest, cluster_state: Snapshot, now: datetime
+    request: ChangeRequest, snapshot: Snapshot, now: datetime
 ) -> tuple[Sequence[Reviewer], bool]:
     """The reviewers to notify, and whether the requester can confirm the change alone.
 
@@ -188,16 +188,16 @@ def _select_reviewers_to_notify(
     """
     result = count_approvals(
         request,
-        cluster_state,
+        snapshot,
         now=now,
-        environments=find_current_environments(request, cluster_state),
+        environments=find_current_environments(request, snapshot),
     )
     names = (
         result.eligible
         if not result.confirmer
         else (result.confirmer, *(result.eligible if request.round > 1 else ()))
     )
-    return [cluster_state.reviewers[name] for name in names], bool(result.confirmer)
+    return [snapshot.reviewers[name] for name in names], bool(result.confirmer)
 
 
 def _is_pending_or_just_decided(status: JsonObject, now: datetime) -> bool:

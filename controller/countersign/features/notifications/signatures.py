@@ -56,7 +56,7 @@ class ApprovalNotificationReconciler:
                 approval = parse_approval(document)
                 self._new[approval.meta.name] = approval.change_request
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Notify the reviewer of each new Approval, and update their `status.lastSigned`. It tries
         all, and then raises the last ApiError.
         """
@@ -65,34 +65,28 @@ class ApprovalNotificationReconciler:
         failed: ApiError | None = None
         for name, request in new.items():
             approval = next(
-                (
-                    each
-                    for each in cluster_state.approvals.get(request, ())
-                    if each.meta.name == name
-                ),
+                (each for each in snapshot.approvals.get(request, ()) if each.meta.name == name),
                 None,
             )
             if (
                 approval is None
-                or request not in cluster_state.requests
+                or request not in snapshot.requests
                 or now - (approval.meta.created or now) > _MAX_APPROVAL_AGE
             ):
                 continue
             if approval.verdict is ReviewerVerdict.REJECT:
                 # The webhook may not have seen it, so anybody may have written the reviewer's name.
-                tally = count_approvals(cluster_state.requests[request], cluster_state, now=now)
+                tally = count_approvals(snapshot.requests[request], snapshot, now=now)
                 if approval is not tally.rejection:
                     continue
-            reviewer = cluster_state.reviewers.get(approval.reviewer)
+            reviewer = snapshot.reviewers.get(approval.reviewer)
             if addresses := self._get_recipients().find_user_addresses(
                 [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()
             ):
-                page = cluster_state.web_ui.host if cluster_state.web_ui else ""
+                page = snapshot.web_ui.host if snapshot.web_ui else ""
                 self._outbox.enqueue(
                     f"approval {name}",
-                    build_key_was_used_notification(
-                        approval, cluster_state.requests[request], page
-                    ),
+                    build_key_was_used_notification(approval, snapshot.requests[request], page),
                     addresses,
                     now,
                 )

@@ -15,17 +15,14 @@ from countersign.rbac.assess import PostureContext
 def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
     settings = operator_context.settings
 
-    def build_posture_context(cluster_state: Snapshot) -> PostureContext:
+    def build_posture_context(snapshot: Snapshot) -> PostureContext:
         return PostureContext(
             settings.namespace,
             settings.profile,
-            any(
-                environment.mode is Mode.ENFORCE
-                for environment in cluster_state.environments.values()
-            ),
+            any(environment.mode is Mode.ENFORCE for environment in snapshot.environments.values()),
             frozenset(
                 name
-                for name, identity in cluster_state.identities.items()
+                for name, identity in snapshot.identities.items()
                 if settings.policy_jail and can_flow_schema_throttle_agent(identity)
             ),
         )

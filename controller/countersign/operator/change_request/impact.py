@@ -179,7 +179,7 @@ class ImpactAnalyzer:
         return LossList(claims, more_claims)
 
     async def build_review_status(
-        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> JsonObject:
         """Build `status.review` of a change request.
 
@@ -187,9 +187,9 @@ class ImpactAnalyzer:
         """
         target = request.target
         environments = [
-            cluster_state.environments[name]
+            snapshot.environments[name]
             for name in request.environments
-            if name in cluster_state.environments
+            if name in snapshot.environments
         ]
         found: Json = {"at": render_time(now)}
         if target.kind in CONFIG_KINDS:

@@ -183,7 +183,7 @@ class ChangeRequestReconciler:
         else:
             self._recent_namespace_events.append((written, now))
 
-    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Reconcile the change requests whose state may have changed, for at most one second.
 
         Return when to run again. A failing request does not stop the others; the last error is
@@ -194,7 +194,7 @@ class ChangeRequestReconciler:
         oldest = min(
             (
                 request.meta.created
-                for request in cluster_state.requests.values()
+                for request in snapshot.requests.values()
                 if request.meta.created
             ),
             default=now,
@@ -204,41 +204,41 @@ class ChangeRequestReconciler:
         }
         self._requested_namespace_updates = {
             (request.target.name, request.change.new)
-            for request in cluster_state.requests.values()
+            for request in snapshot.requests.values()
             if request.operation == "UPDATE" and request.target.kind == NAMESPACES
         }
         for (name, digest), seen in self._recent_namespace_events:
             if (name, digest) in self._requested_namespace_updates:
                 self._observed_digests[digest] = max(seen, self._observed_digests.get(digest, seen))
-        if self._last_snapshot is not cluster_state:
-            self._last_snapshot, self._requeues = cluster_state, {}
-        await self._requeue_if_history_health_changed(cluster_state)
+        if self._last_snapshot is not snapshot:
+            self._last_snapshot, self._requeues = snapshot, {}
+        await self._requeue_if_history_health_changed(snapshot)
         began = self._clock.monotonic()
-        for request, inputs in await self._list_requests_due_for_reconcile(cluster_state, now):
+        for request, inputs in await self._list_requests_due_for_reconcile(snapshot, now):
             name = request.meta.name
             if self._clock.monotonic() - began > _TIME_BUDGET:
                 return now
             try:
                 self._requeues[name] = _Requeue(
-                    inputs, await self._reconcile_request(request, cluster_state, now)
+                    inputs, await self._reconcile_request(request, snapshot, now)
                 )
             except CountersignError as error:
                 _log.warning("the change request %s: %s", name, error)
                 self._requeues[name] = _Requeue(inputs, now + _POLL_INTERVAL_APPROVED)
                 failed = error
         self._requeues = {
-            name: rest for name, rest in self._requeues.items() if name in cluster_state.requests
+            name: rest for name, rest in self._requeues.items() if name in snapshot.requests
         }
         if failed is not None:
             raise failed
         return min((rest.until for rest in self._requeues.values()), default=None)
 
-    async def _requeue_if_history_health_changed(self, cluster_state: Snapshot) -> None:
+    async def _requeue_if_history_health_changed(self, snapshot: Snapshot) -> None:
         """Requeue each request whose status is out of date about whether the history is writable."""
         self._reported_writable = {
             name: was_writable
             for name, was_writable in self._reported_writable.items()
-            if name in cluster_state.requests
+            if name in snapshot.requests
         }
         if self._reported_writable:
             is_writable = not await self._retention.get_history_write_error()
@@ -247,7 +247,7 @@ class ChangeRequestReconciler:
                     self._requeues.pop(name, None)
 
     async def _list_requests_due_for_reconcile(
-        self, cluster_state: Snapshot, now: datetime
+        self, snapshot: Snapshot, now: datetime
     ) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
         """The requests to reconcile, each with the inputs that its state depends on.
 
@@ -255,12 +255,12 @@ class ChangeRequestReconciler:
         restart. Then come the requests that have waited longest.
         """
         changed_requests, waiting = [], []
-        for place, request in enumerate(reversed(tuple(cluster_state.requests.values()))):
+        for place, request in enumerate(reversed(tuple(snapshot.requests.values()))):
             if place % _YIELD_EVERY == 0:
                 await asyncio.sleep(0)
             rest, inputs = (
                 self._requeues.get(request.meta.name),
-                _collect_inputs_of_request_state(request, cluster_state),
+                _collect_inputs_of_request_state(request, snapshot),
             )
             if rest is None or rest.inputs != inputs:
                 changed_requests.append((request, inputs))
@@ -272,7 +272,7 @@ class ChangeRequestReconciler:
         ]
 
     async def _reconcile_request(
-        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> datetime:
         """Reconcile one change request. Return when to reconcile it again if nothing changes."""
         before = self._statuses.get_cached_status(
@@ -285,34 +285,33 @@ class ChangeRequestReconciler:
         )
         if outcome in _FINAL_OUTCOMES and not may_wait_again:
             return (
-                await self._delete_request_if_due(request, cluster_state, now)
-                or now + _RESYNC_INTERVAL
+                await self._delete_request_if_due(request, snapshot, now) or now + _RESYNC_INTERVAL
             )
-        why_not = self._explain_if_approval_not_needed(request, cluster_state, now)
+        why_not = self._explain_if_approval_not_needed(request, snapshot, now)
         if may_wait_again and why_not:
             return min(request.expires_at, now + _RESYNC_INTERVAL)
         state = evaluate_change_request(
             request,
-            cluster_state,
+            snapshot,
             now,
-            environments=find_current_environments(request, cluster_state),
+            environments=find_current_environments(request, snapshot),
         )
-        seen = await self._check_if_change_was_executed(request, state, cluster_state, now)
+        seen = await self._check_if_change_was_executed(request, state, snapshot, now)
         end = determine_change_request_outcome(
-            state, seen, request, list_approvers(request, state, cluster_state), why_not
+            state, seen, request, list_approvers(request, state, snapshot), why_not
         )
-        for report in build_approval_status_updates(request, state, cluster_state):
+        for report in build_approval_status_updates(request, state, snapshot):
             await self._statuses.write_status(report)
         impact = (
             copy_deletion_impact_fields(before)
             if progress.has_losses
-            else await self._compute_impact_status_fields(request, cluster_state, now)
+            else await self._compute_impact_status_fields(request, snapshot, now)
         )
         counted = read_change_request_progress(impact)
         needs_store = (
             counted.has_retention
             and end.outcome not in _FINAL_OUTCOMES
-            and self._retention.should_history_record_deletion(request, cluster_state)
+            and self._retention.should_history_record_deletion(request, snapshot)
         )
         fault = await self._retention.get_history_write_error() if needs_store else ""
         conditions = build_history_writable_conditions(before, fault) if needs_store else ()
@@ -326,14 +325,14 @@ class ChangeRequestReconciler:
                 state,
                 end,
                 impact,
-                cluster_state,
+                snapshot,
                 was_approved=outcome == Outcome.APPROVED,
                 is_promised=were_reviewers_told_undo_is_possible(conditions),
             )
         if needs_store:
             retention = self._retention.adjust_retention_for_history_health(
                 request,
-                cluster_state,
+                snapshot,
                 read_retention_from_status(impact),
                 is_history_writable=not fault,
             )
@@ -343,7 +342,7 @@ class ChangeRequestReconciler:
         if not progress.has_review and counted.has_losses and end.outcome not in _FINAL_OUTCOMES:
             impact = {
                 **impact,
-                "review": await self._impact.build_review_status(request, cluster_state, now),
+                "review": await self._impact.build_review_status(request, snapshot, now),
             }
         report = build_change_request_status_update(request, state, end, impact)
         report = replace(report, conditions=(*report.conditions, *conditions))
@@ -364,7 +363,7 @@ class ChangeRequestReconciler:
         return min(state.tally.usable_until or request.expires_at, now + recheck_interval)
 
     def _explain_if_approval_not_needed(
-        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> str:
         """Why the request no longer needs approval, or "". Always "" for a new request, since our
         cache may be older than the request.
@@ -375,7 +374,7 @@ class ChangeRequestReconciler:
             request.target.uid, (request.change.old,)
         ):
             return f"{request.target.name} has changed since the request, so running the command again creates a new change request"
-        return explain_why_approval_is_no_longer_needed(request, cluster_state)
+        return explain_why_approval_is_no_longer_needed(request, snapshot)
 
     async def _retain_data_before_marking_approved(
         self,
@@ -383,7 +382,7 @@ class ChangeRequestReconciler:
         request_state: RequestState,
         request_outcome: RequestOutcome,
         impact: JsonObject,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         *,
         was_approved: bool,
         is_promised: bool,
@@ -397,13 +396,13 @@ class ChangeRequestReconciler:
             request_state.tally.usable_until,
         )
         if request_outcome.outcome is Outcome.APPROVED and usable_until is not None:
-            signed = list_approvers(request, request_state, cluster_state)
+            signed = list_approvers(request, request_state, snapshot)
             try:
                 retention = await self._retention.retain_data_of_approved_deletion(
-                    request, signed, usable_until, cluster_state, retention, is_promised=is_promised
+                    request, signed, usable_until, snapshot, retention, is_promised=is_promised
                 )
                 if not was_approved and not self._retention.is_ready_for_deletion(
-                    request, cluster_state
+                    request, snapshot
                 ):
                     request_outcome = _PREPARING
             except CountersignError as error:
@@ -432,7 +431,7 @@ class ChangeRequestReconciler:
         }
 
     async def _compute_impact_status_fields(
-        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> JsonObject:
         """The fields of the status that `copy_deletion_impact_fields` names, which are computed once.
 
@@ -445,7 +444,7 @@ class ChangeRequestReconciler:
         try:
             impact = await self._impact.count_contained_objects(request.target)
             losses = await self._impact.describe_permanent_data_losses(request.target)
-            retention = await self._retention.plan_data_retention(request, cluster_state, losses)
+            retention = await self._retention.plan_data_retention(request, snapshot, losses)
         except CountersignError as error:
             self._impact_retry_at[request.meta.name] = now + _POLL_INTERVAL
             _log.warning(
@@ -464,7 +463,7 @@ class ChangeRequestReconciler:
         self,
         request: ChangeRequest,
         request_state: RequestState,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         now: datetime,
     ) -> TargetObservation:
         """Find out whether the change was executed.
@@ -478,7 +477,7 @@ class ChangeRequestReconciler:
             and written >= request.meta.created
         ):
             return TargetObservation(done=True)
-        if not self._needs_uncached_read_of_target(request, request_state, cluster_state, now):
+        if not self._needs_uncached_read_of_target(request, request_state, snapshot, now):
             return TargetObservation()
         self._last_live_read[request.meta.name] = (now, True)
         try:
@@ -493,11 +492,11 @@ class ChangeRequestReconciler:
         self,
         request: ChangeRequest,
         request_state: RequestState,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         now: datetime,
     ) -> bool:
         if request.operation == "DELETE" and request.target.kind == NAMESPACES:
-            namespace = cluster_state.namespaces.get(request.target.name)
+            namespace = snapshot.namespaces.get(request.target.name)
             return (
                 namespace is None
                 or namespace.meta.deleting
@@ -514,18 +513,18 @@ class ChangeRequestReconciler:
         )
 
     async def _delete_request_if_due(
-        self, request: ChangeRequest, cluster_state: Snapshot, now: datetime
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> datetime | None:
         """Delete an ended request and its Approvals once they are old enough.
 
         The request goes last, so that an interrupted cleanup resumes. Approving Approvals go before
         rejections: without its rejection, a request with a quorum would count again.
         """
-        approvals = cluster_state.approvals.get(request.meta.name, ())
+        approvals = snapshot.approvals.get(request.meta.name, ())
         until = compute_cleanup_time(request, approvals, self._cleanup)
         if now < until:
             return until
-        if proves_initial_reviewer_setup_ended(request, cluster_state):
+        if proves_initial_reviewer_setup_ended(request, snapshot):
             return None
         self._last_live_read.pop(request.meta.name, None)
         self._impact_retry_at.pop(request.meta.name, None)
@@ -547,7 +546,7 @@ class ChangeRequestReconciler:
 
 
 def _collect_inputs_of_request_state(
-    request: ChangeRequest, cluster_state: Snapshot
+    request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[object, ...]:
     """Everything that a request's state depends on, apart from identities, reviewers, environments
     and the time.
@@ -555,24 +554,20 @@ def _collect_inputs_of_request_state(
     namespace = request.target.namespace or request.target.name
     return (
         request,
-        cluster_state.approvals.get(request.meta.name),
-        cluster_state.namespaces.get(namespace),
+        snapshot.approvals.get(request.meta.name),
+        snapshot.namespaces.get(namespace),
     )
 
 
-def proves_initial_reviewer_setup_ended(request: ChangeRequest, cluster_state: Snapshot) -> bool:
+def proves_initial_reviewer_setup_ended(request: ChangeRequest, snapshot: Snapshot) -> bool:
     """Whether this request must be kept as proof that reviewer registration is closed, because the
     environment `default` does not say so yet. Registration never reopens.
     """
-    default = cluster_state.default_environment
+    default = snapshot.default_environment
     if default is not None and default.registration is Registration.CLOSED:
         return False
     first = min(
-        (
-            name
-            for name, each in cluster_state.requests.items()
-            if was_approved(each, cluster_state)
-        ),
+        (name for name, each in snapshot.requests.items() if was_approved(each, snapshot)),
         default="",
     )
     return request.meta.name == first

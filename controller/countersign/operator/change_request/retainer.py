@@ -12,12 +12,12 @@ from countersign.decision.snapshot import Snapshot
 
 class DataRetainer(Protocol):
     async def plan_data_retention(
-        self, change_request: ChangeRequest, cluster_state: Snapshot, losses: LossList
+        self, change_request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
         """What would be retained if the request were approved. Raises CountersignError."""
 
     def should_history_record_deletion(
-        self, change_request: ChangeRequest, cluster_state: Snapshot
+        self, change_request: ChangeRequest, snapshot: Snapshot
     ) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
 
@@ -27,7 +27,7 @@ class DataRetainer(Protocol):
     def adjust_retention_for_history_health(
         self,
         change_request: ChangeRequest,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         retention: Retention,
         *,
         is_history_writable: bool,
@@ -39,14 +39,14 @@ class DataRetainer(Protocol):
         change_request: ChangeRequest,
         approvers: Sequence[str],
         approval_expiry: datetime,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         planned_retention: Retention,
         *,
         is_promised: bool,
     ) -> Retention:
         """Retain the data of an approved deletion. Raises CountersignError."""
 
-    def is_ready_for_deletion(self, change_request: ChangeRequest, cluster_state: Snapshot) -> bool:
+    def is_ready_for_deletion(self, change_request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned."""
 
     def is_data_retained(self, change_request: ChangeRequest) -> bool:

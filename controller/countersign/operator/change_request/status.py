@@ -111,7 +111,7 @@ def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: Change
 
 
 def list_approvers(
-    request: ChangeRequest, request_state: RequestState, cluster_state: Snapshot
+    request: ChangeRequest, request_state: RequestState, snapshot: Snapshot
 ) -> tuple[str, ...]:
     """The reviewers who approved the request, if they reached the quorum.
 
@@ -123,13 +123,13 @@ def list_approvers(
                 vote.reviewer for vote in request_state.tally.approvals_and_self_confirmation
             )
         )
-    if not was_approved(request, cluster_state):
+    if not was_approved(request, snapshot):
         return ()
     return tuple(
         sorted(
             {
                 each.reviewer
-                for each in cluster_state.approvals[request.meta.name]
+                for each in snapshot.approvals[request.meta.name]
                 if each.verdict is ReviewerVerdict.APPROVE
             }
         )
@@ -281,9 +281,9 @@ def _format_approval_count(counted_approvals: ApprovalTally) -> str:
 
 
 def build_approval_status_updates(
-    request: ChangeRequest, request_state: RequestState, cluster_state: Snapshot
+    request: ChangeRequest, request_state: RequestState, snapshot: Snapshot
 ) -> Iterable[StatusReport]:
-    for approval in cluster_state.approvals.get(request.meta.name, ()):
+    for approval in snapshot.approvals.get(request.meta.name, ()):
         yield StatusReport(
             "approvals",
             approval.meta,

@@ -43,14 +43,14 @@ class ProtectionDriftReconciler:
         self._last_inputs: object = None
         """The inputs of the last reconcile pass, if it finished."""
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Compare with the previous pass, report any lost protection, and update the namespaces'
         annotations.
 
         It tries every namespace, and then raises the last ApiError.
         """
-        settings = CustomResourceState.from_snapshot(cluster_state)
-        namespaces = tuple(cluster_state.namespaces.values())
+        settings = CustomResourceState.from_snapshot(snapshot)
+        namespaces = tuple(snapshot.namespaces.values())
         if self._last_inputs == (settings, namespaces):
             return
         self._last_inputs = None
@@ -67,7 +67,7 @@ class ProtectionDriftReconciler:
         elsewhere = (
             {
                 name: lost_protection.find_namespaces_moved_to_other_environment(
-                    name, known, settings, cluster_state.namespaces
+                    name, known, settings, snapshot.namespaces
                 )
                 for name in holding
             }
@@ -88,7 +88,7 @@ class ProtectionDriftReconciler:
         self._memberships = memberships
         for weakened in (
             lost_protection.find_resources_with_weakened_protection(
-                known, settings, cluster_state.namespaces
+                known, settings, snapshot.namespaces
             )
             if known
             else ()

@@ -92,11 +92,11 @@ class LockdownReconciler:
 
     # ── The lockdown in the status of the `default` environment
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """A lockdown lasts until somebody lifts it, even if the object with its status was
         deleted.
         """
-        default = cluster_state.default_environment
+        default = snapshot.default_environment
         current = get_lockdown_unless_lifted(default) if default is not None else None
         self._active_lockdown = current or self._active_lockdown
         if self._active_lockdown is not None and default is not None:

@@ -89,12 +89,12 @@ class CustomResourceState:
     reviewers: Mapping[str, Reviewer]
 
     @classmethod
-    def from_snapshot(cls, cluster_state: Snapshot) -> "CustomResourceState":
+    def from_snapshot(cls, snapshot: Snapshot) -> "CustomResourceState":
         """Copy the resources, since the operator's snapshot keeps changing."""
         return cls(
-            dict(cluster_state.environments),
-            dict(cluster_state.identities),
-            dict(cluster_state.reviewers),
+            dict(snapshot.environments),
+            dict(snapshot.identities),
+            dict(snapshot.reviewers),
         )
 
 

@@ -90,7 +90,7 @@ class ProtectionPlan:
 
 
 def plan_label_and_status_updates(
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     identities: Sequence[AgentIdentity],
     environments: Sequence[ProtectedEnvironment],
     identities_over_limit: Sequence[str],
@@ -102,32 +102,32 @@ def plan_label_and_status_updates(
     `identities` and `environments` are those in the admission objects that were just written. The
     plan reports only these as in force.
     """
-    default = cluster_state.default_environment
+    default = snapshot.default_environment
     return ProtectionPlan(
-        levels=_compute_namespace_label_changes(cluster_state, environments),
+        levels=_compute_namespace_label_changes(snapshot, environments),
         close_registration=default is not None
         and default.registration is not Registration.CLOSED
-        and do_new_reviewers_need_approval(cluster_state, now),
+        and do_new_reviewers_need_approval(snapshot, now),
         reports=(
             *_build_identity_status_updates(identities, identities_over_limit),
-            *_build_reviewer_status_updates(cluster_state, now),
-            *_build_environment_status_updates(environments, cluster_state, now, webhook_condition),
+            *_build_reviewer_status_updates(snapshot, now),
+            *_build_environment_status_updates(environments, snapshot, now, webhook_condition),
         ),
     )
 
 
 def _compute_namespace_label_changes(
-    cluster_state: Snapshot, environments: Sequence[ProtectedEnvironment]
+    snapshot: Snapshot, environments: Sequence[ProtectedEnvironment]
 ) -> Mapping[str, str | None]:
     wanted = {
         name: compute_namespace_protection_label(namespace, environments)
-        for name, namespace in cluster_state.namespaces.items()
+        for name, namespace in snapshot.namespaces.items()
         if not namespace.meta.deleting
     }
     return {
         name: level
         for name, level in wanted.items()
-        if level != cluster_state.namespaces[name].labels.get(LABEL_PROTECTED)
+        if level != snapshot.namespaces[name].labels.get(LABEL_PROTECTED)
     }
 
 
@@ -154,12 +154,8 @@ def _build_identity_status_updates(
         yield StatusReport("agentidentities", identity.meta, (condition,))
 
 
-def _build_reviewer_status_updates(
-    cluster_state: Snapshot, now: datetime
-) -> Iterable[StatusReport]:
-    for reviewer in sorted(
-        cluster_state.reviewers.values(), key=lambda reviewer: reviewer.meta.name
-    ):
+def _build_reviewer_status_updates(snapshot: Snapshot, now: datetime) -> Iterable[StatusReport]:
+    for reviewer in sorted(snapshot.reviewers.values(), key=lambda reviewer: reviewer.meta.name):
         yield StatusReport("reviewers", reviewer.meta, (_build_can_sign_condition(reviewer, now),))
 
 
@@ -195,7 +191,7 @@ def _build_can_sign_condition(reviewer: Reviewer, now: datetime) -> Condition:
 
 def _build_environment_status_updates(
     environments: Iterable[ProtectedEnvironment],
-    cluster_state: Snapshot,
+    snapshot: Snapshot,
     now: datetime,
     webhook_condition: Condition,
 ) -> Iterable[StatusReport]:
@@ -203,22 +199,22 @@ def _build_environment_status_updates(
         yield StatusReport(
             "protectedenvironments",
             environment.meta,
-            (webhook_condition, _build_enough_reviewers_condition(environment, cluster_state, now)),
+            (webhook_condition, _build_enough_reviewers_condition(environment, snapshot, now)),
         )
 
 
 def _build_enough_reviewers_condition(
-    environment: ProtectedEnvironment, cluster_state: Snapshot, now: datetime
+    environment: ProtectedEnvironment, snapshot: Snapshot, now: datetime
 ) -> Condition:
-    people = list_available_approvers(environment, cluster_state, now)
+    people = list_available_approvers(environment, snapshot, now)
     required = environment.approvals.required
     count = f"{required} {'approval is' if required == 1 else 'approvals are'} required, {len(people)} {'reviewer is' if len(people) == 1 else 'reviewers are'} eligible"
     if len(people) > required:
         return Condition("Satisfiable", holds=True, reason="EnoughReviewers", message=f"{count}.")
-    default = cluster_state.default_environment
+    default = snapshot.default_environment
     if default is not None and default.registration is not Registration.CLOSED:
         remedy = "register more Reviewers, or require fewer approvals. Until then, Reviewers can be registered without approval."
-    elif has_too_few_reviewers_to_add_another(required, len(people), len(cluster_state.reviewers)):
+    elif has_too_few_reviewers_to_add_another(required, len(people), len(snapshot.reviewers)):
         remedy = f"too few are left to approve a new Reviewer. An administrator must use break-glass ({MANUAL}operations/break-glass.md). That is the emergency procedure for changes without approval."
     else:
         remedy = "register more Reviewers while enough are left to approve that, or require fewer approvals."
@@ -262,7 +258,7 @@ class ProtectionReconciler:
         pass's admission objects.
         """
 
-    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Write the admission objects first, then labels and statuses. Return when the next
         statuses are due. Raises ApiError.
         """
@@ -272,15 +268,15 @@ class ProtectionReconciler:
         # Copy the identities and environments, since the cache changes while the admission objects
         # are written.
         identities, environments = (
-            tuple(cluster_state.identities.values()),
-            tuple(cluster_state.environments.values()),
+            tuple(snapshot.identities.values()),
+            tuple(snapshot.environments.values()),
         )
         reviewers = tuple(
-            drop_expired_keys(each, self._clock.now()) for each in cluster_state.reviewers.values()
+            drop_expired_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
         )
         agents_only = [
             name
-            for name, namespace in cluster_state.namespaces.items()
+            for name, namespace in snapshot.namespaces.items()
             if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS
         ]
         try:
@@ -290,7 +286,7 @@ class ProtectionReconciler:
         except ApiError as error:
             # The admission objects that were stored, and the fallback policies, select by the
             # namespaces' labels.
-            levels = _compute_namespace_label_changes(cluster_state, environments)
+            levels = _compute_namespace_label_changes(snapshot, environments)
             await self._apply_protection_plan(
                 ProtectionPlan(levels, close_registration=False, reports=())
             )
@@ -305,12 +301,12 @@ class ProtectionReconciler:
                 message=f"The operator could not write one of its admission policies or webhook configurations: {error}",
             )
             for report in _build_environment_status_updates(
-                cluster_state.environments.values(), cluster_state, self._clock.now(), not_written
+                snapshot.environments.values(), snapshot, self._clock.now(), not_written
             ):
                 await self._statuses.write_status(report)
             raise
         made = plan_label_and_status_updates(
-            cluster_state, identities, environments, left_out, self._clock.now(), self._in_force()
+            snapshot, identities, environments, left_out, self._clock.now(), self._in_force()
         )
         failed = await self._update_authorizer_files(identities, bundle) or failed
         failed = await self._apply_protection_plan(made) or failed
@@ -447,18 +443,18 @@ class InstallationStatusReconciler:
         self._conditions = conditions
         self._fields = fields
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Write the installation's conditions and fields to the status of `default`. Raises
         ApiError.
         """
-        if cluster_state.default_environment is not None:
+        if snapshot.default_environment is not None:
             conditions = tuple(
-                condition(cluster_state.default_environment) for condition in self._conditions
+                condition(snapshot.default_environment) for condition in self._conditions
             )
             await self._statuses.write_status(
                 StatusReport(
                     "protectedenvironments",
-                    cluster_state.default_environment.meta,
+                    snapshot.default_environment.meta,
                     conditions,
                     self._fields(),
                 )

@@ -76,15 +76,15 @@ class HistoryHealthReconciler:
             return ""
         return str(error)
 
-    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Report whether the history is writable, and return when to probe next. Raises ApiError."""
         fault = await self.get_write_error()
         condition = self._build_history_writable_condition(fault)
         self._gauge(condition.holds is False)
-        if cluster_state.default_environment is not None:
+        if snapshot.default_environment is not None:
             await self._statuses.write_status(
                 StatusReport(
-                    "protectedenvironments", cluster_state.default_environment.meta, (condition,)
+                    "protectedenvironments", snapshot.default_environment.meta, (condition,)
                 )
             )
         return self._probed_at + _PROBE_INTERVAL if self._probed_at else None

@@ -132,7 +132,7 @@ class HistoryPruneReconciler:
                 self._delete_entry,
             )
 
-    async def reconcile(self, _cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, _snapshot: Snapshot) -> datetime | None:
         """Delete expired entries, and evict others if the store is too large. Raises
         CountersignError.
         """

@@ -97,12 +97,12 @@ class ApprovedDeletionTargets:
 _NO_DELETIONS: Final = ApprovedDeletionTargets()
 
 
-def build_history_webhook_url_path(cluster_state: Snapshot, own_namespace: str) -> str:
+def build_history_webhook_url_path(snapshot: Snapshot, own_namespace: str) -> str:
     """The URL path of the history webhook. It contains the UID of the history's namespace.
 
     So a pod without permissions in the cluster cannot post forged changes.
     """
-    store = cluster_state.namespaces.get(get_history_namespace(own_namespace))
+    store = snapshot.namespaces.get(get_history_namespace(own_namespace))
     return f"{PATH}/{store.meta.uid}" if store else ""
 
 

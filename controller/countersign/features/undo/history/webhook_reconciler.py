@@ -114,7 +114,7 @@ class HistoryWebhookReconciler:
             self._written = {}
             self._wake()
 
-    async def reconcile(self, cluster_state: Snapshot) -> datetime | None:
+    async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Update the history's webhook configuration for the current agents and approved deletions.
         Raises CountersignError.
         """
@@ -122,10 +122,10 @@ class HistoryWebhookReconciler:
         cluster_config, now = self._get_cluster_config(), self._clock.now()
         if cluster_config is None:
             return now + timedelta(seconds=0.5)
-        records, waiting, overdue = self._classify_approved_deletions(cluster_state, now)
+        records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
         holds_people = any(
             each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
-            for each in cluster_state.environments.values()
+            for each in snapshot.environments.values()
         )
         if (
             self._groups is None
@@ -140,7 +140,7 @@ class HistoryWebhookReconciler:
                 ],
             )
         if self._cached_shards[0] != (
-            agents := (tuple(cluster_state.identities.values()), cluster_config.agents_only)
+            agents := (tuple(snapshot.identities.values()), cluster_config.agents_only)
         ):
             self._cached_shards = (
                 agents,
@@ -148,7 +148,7 @@ class HistoryWebhookReconciler:
                     agents[0], agents_only=cluster_config.agents_only
                 ).shards,
             )
-        if not (path := build_history_webhook_url_path(cluster_state, cluster_config.namespace)):
+        if not (path := build_history_webhook_url_path(snapshot, cluster_config.namespace)):
             self._fault, self._covered_since = (
                 f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: `helm upgrade` creates it",
                 {},
@@ -211,14 +211,14 @@ class HistoryWebhookReconciler:
         self._written = wanted
 
     def _classify_approved_deletions(
-        self, cluster_state: Snapshot, now: datetime
+        self, snapshot: Snapshot, now: datetime
     ) -> tuple[set[str], ApprovedDeletionTargets, ApprovedDeletionTargets]:
         """Return the records whose deletions may begin, the deletions that must wait for the
         history, and those that are recorded without waiting.
         """
         records, waiting, overdue = set[str](), ApprovedDeletionTargets(), ApprovedDeletionTargets()
         by_uid = (
-            {each.meta.uid: each.meta for each in cluster_state.namespaces.values()}
+            {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
             if self._objects.records
             else {}
         )

@@ -119,17 +119,17 @@ class LossReportReconciler:
         self._entries = entries
         self._failed_at = failed_at
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Report the unrecorded objects of each namespace whose deletion has finished. Raises
         CountersignError.
         """
         self._objects.check()
         for record in list(filter(_needs_check_for_lost_objects, self._objects.records.values())):
-            namespace = cluster_state.namespaces.get(get_string(record.details, "target", "name"))
+            namespace = snapshot.namespaces.get(get_string(record.details, "target", "name"))
             if namespace is None or namespace.meta.uid != get_string(
                 record.details, "target", "uid"
             ):
-                await self._report_unrecorded_objects(record, cluster_state)
+                await self._report_unrecorded_objects(record, snapshot)
 
     async def _report_unrecorded_objects(self, record: RetentionRecord, snapshot: Snapshot) -> None:
         signed = parse_deletion_scope(record.details, is_approval_unused=record.unused)

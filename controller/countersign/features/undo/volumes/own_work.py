@@ -42,7 +42,7 @@ class OwnWorkRetainer:
         self._not_own_work: set[Volume] = set()
 
     async def retain_agent_created_volumes(
-        self, cluster_state: Snapshot, is_paused: Callable[[str], bool]
+        self, snapshot: Snapshot, is_paused: Callable[[str], bool]
     ) -> None:
         """Retain each bound volume that its creator may delete without approval (own work).
 
@@ -57,7 +57,7 @@ class OwnWorkRetainer:
         self._not_own_work &= set(bound)
         for volume in reversed(bound):
             namespace, name = (
-                cluster_state.namespaces.get(volume.namespace),
+                snapshot.namespaces.get(volume.namespace),
                 OWN_WORK_PREFIX + volume.claim_uid,
             )
             if (
@@ -67,7 +67,7 @@ class OwnWorkRetainer:
                 or is_paused(name)
             ):
                 continue
-            covering = cluster_state.covering.find_for_namespace(volume.namespace, namespace.labels)
+            covering = snapshot.covering.find_for_namespace(volume.namespace, namespace.labels)
             free = get_own_work_period(covering)
             span = get_own_work_retention(covering)
             if (

@@ -89,13 +89,13 @@ class RetentionReconciler:
         self._release = VolumeReleaseReconciler(api, clock, live, statuses, objects, history.erase)
 
     async def plan_data_retention(
-        self, change_request: ChangeRequest, cluster_state: Snapshot, losses: LossList
+        self, change_request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
         """What would be retained and what would be lost, assuming that the history can be written.
         Raises CountersignError.
         """
         self._objects.check()
-        span, target = get_retention_period(change_request, cluster_state), change_request.target
+        span, target = get_retention_period(change_request, snapshot), change_request.target
         if self._objects.does_target_store_retained_data(target):
             return Retention(
                 lost=("all that Countersign keeps under this name. Nobody can undo it then",)
@@ -125,19 +125,19 @@ class RetentionReconciler:
         return await self._history.get_write_error()
 
     def should_history_record_deletion(
-        self, change_request: ChangeRequest, cluster_state: Snapshot
+        self, change_request: ChangeRequest, snapshot: Snapshot
     ) -> bool:
         """Whether the history is meant to record the objects of this deletion."""
         return bool(
             self._describe_recorded_objects(change_request.target)
             and not self._objects.does_target_store_retained_data(change_request.target)
-            and get_retention_period(change_request, cluster_state)
+            and get_retention_period(change_request, snapshot)
         )
 
     def adjust_retention_for_history_health(
         self,
         change_request: ChangeRequest,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         retention: Retention,
         *,
         is_history_writable: bool,
@@ -154,7 +154,7 @@ class RetentionReconciler:
         span = (
             ""
             if retention.until
-            else render_duration(get_retention_period(change_request, cluster_state))
+            else render_duration(get_retention_period(change_request, snapshot))
         )
         return retention._replace(
             span=span,
@@ -176,11 +176,11 @@ class RetentionReconciler:
             bool(self._describe_recorded_objects(target)) and has_cascading_deletions(target.kind)
         )
 
-    def is_ready_for_deletion(self, change_request: ChangeRequest, cluster_state: Snapshot) -> bool:
+    def is_ready_for_deletion(self, change_request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned. Raises
         CannotDecideError.
         """
-        if not self.should_history_record_deletion(change_request, cluster_state):
+        if not self.should_history_record_deletion(change_request, snapshot):
             return True
         return not has_cascading_deletions(
             change_request.target.kind
@@ -191,7 +191,7 @@ class RetentionReconciler:
         change_request: ChangeRequest,
         approvers: Sequence[str],
         approval_expiry: datetime,
-        cluster_state: Snapshot,
+        snapshot: Snapshot,
         planned_retention: Retention,
         *,
         is_promised: bool,
@@ -202,7 +202,7 @@ class RetentionReconciler:
         told that its objects can be restored. Raises CountersignError.
         """
         self._objects.check()
-        name, span = change_request.meta.name, get_retention_period(change_request, cluster_state)
+        name, span = change_request.meta.name, get_retention_period(change_request, snapshot)
         if (
             not span
             or self._objects.does_target_store_retained_data(change_request.target)
@@ -228,7 +228,7 @@ class RetentionReconciler:
         ):
             owned = [
                 each.meta.uid
-                for each in cluster_state.namespaces.values()
+                for each in snapshot.namespaces.values()
                 if change_request.target.uid in each.owners
             ]
             # Widen the period in which deletions count as part of the approved one at both ends,
@@ -385,22 +385,22 @@ class RetentionReconciler:
             or (other.approved, other.name) < (ours.approved, ours.name)
         )
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Process all deletion records and retained volumes. Raises CountersignError."""
         self._objects.check()
         self._owned = {
-            name: owned for name, owned in self._owned.items() if name in cluster_state.requests
+            name: owned for name, owned in self._owned.items() if name in snapshot.requests
         }
         try:
             await self._own_work.retain_agent_created_volumes(
-                cluster_state, self._release.was_record_recently_discarded
+                snapshot, self._release.was_record_recently_discarded
             )
         finally:
             # After own work, so that its record exists before its creator may delete the PVC.
             try:
-                await self._advance.reconcile(cluster_state)
+                await self._advance.reconcile(snapshot)
             finally:
-                await self._release.reconcile(cluster_state)
+                await self._release.reconcile(snapshot)
 
 
 def _render_listed_volume(volume: ListedVolume) -> Json:

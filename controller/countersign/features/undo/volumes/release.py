@@ -71,7 +71,7 @@ class VolumeReleaseReconciler:
             and self._clock.now() - self._discarded[deletion_record_name] < _PAUSE_AFTER_DISCARD
         )
 
-    async def reconcile(self, cluster_state: Snapshot) -> None:
+    async def reconcile(self, snapshot: Snapshot) -> None:
         """Process all deletion records and retained volumes. It tries every record, and then raises
         the last ApiError.
         """
@@ -82,9 +82,7 @@ class VolumeReleaseReconciler:
             if self.was_record_recently_discarded(name)
         }
         self._ended_unexecuted_at = {
-            name: at
-            for name, at in self._ended_unexecuted_at.items()
-            if name in cluster_state.requests
+            name: at for name, at in self._ended_unexecuted_at.items() if name in snapshot.requests
         }
         marked: dict[str, list[Volume]] = {name: [] for name in self._objects.records}
         for volume in self._objects.volumes.values():
@@ -92,9 +90,7 @@ class VolumeReleaseReconciler:
                 marked.setdefault(volume.retention.record, []).append(volume)
         for name, volumes in marked.items():
             try:
-                await self._reconcile_deletion_record(
-                    name, volumes, cluster_state.requests.get(name)
-                )
+                await self._reconcile_deletion_record(name, volumes, snapshot.requests.get(name))
             except ApiError as error:
                 _log.warning("processing the kept data of %s failed: %s", name, error)
                 failed = error
