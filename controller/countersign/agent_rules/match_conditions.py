@@ -5,7 +5,8 @@ Where the webhook cannot be called, admission policies deny the same requests in
 
 - while webhook pods of a version without the agent rules are running;
 - if the agents' names and the rules do not fit into one match condition;
-- on Gardener, for requests that a hibernated cluster needs in order to wake up (docs/installation/supported-clusters.md).
+- on Gardener, for requests that a hibernated cluster needs in order to wake up
+  (docs/installation/supported-clusters.md).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -100,97 +101,118 @@ def compile_agent_rules_to_admission_config(
     agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> CompiledAgentRules:
-    people = list(
+    cloud_entries = list(
         _build_cloud_webhooks_for_humans(
             cluster_config, privileged_accounts, agent_shards, environments
         )
     )
     if not agent_shards:
-        return CompiledAgentRules(people)
-    agents = {
-        each
-        for each in list_agent_service_accounts(identities)
-        if each[0] not in cluster_config.agents_only
-    } | {(each, "*") for each in cluster_config.agents_only}
-    known = RuleFilterInputs(
-        privileged_accounts,
-        agents,
-        [kind for each in environments for kind in each.resources],
-        _MAX_LIST_LENGTH_IN_ENTRY,
-        _list_protected_cloud_accounts(environments),
-        cluster_config.observed,
-    )
-    clouds = {place for place, _ in known.cloud}
-    placed = _assign_agent_rules_to_webhooks(cluster_config, environments)
-    entering = placed.pop(_PODS_ENTRY)
-    # Only the webhook can read the target pod, so it receives every `exec` by an agent. Older
-    # webhook versions evaluate `exec` at a separate URL path, and leave some checks to an admission
-    # policy.
-    entries = [
-        build_webhook_entry(
-            cluster_config, _PODS_ENTRY, _build_resource_rules(entering), match_agents(agent_shards)
-        )
-        | ({} if cluster_config.older_webhooks else _build_webhook_client_config(cluster_config))
-    ]
+        return CompiledAgentRules(cloud_entries)
+    inputs = _collect_filter_inputs(cluster_config, privileged_accounts, identities, environments)
+    rules_by_entry = _assign_agent_rules_to_webhooks(cluster_config, environments)
+
+    # 1. Only the webhook can read the target pod, so it receives every `exec` by an agent.
+    exec_rules = rules_by_entry.pop(_PODS_ENTRY)
+    entries = [_build_exec_entry(cluster_config, exec_rules, agent_shards)]
     if cluster_config.older_webhooks:
-        placed[_CREDENTIALS_ENTRY] += [
-            (
-                replace(
-                    row,
-                    narrow=lambda known: known.render_in_list_cel(
-                        known.privileged_accounts.cross_namespace | clouds
-                    ),
-                ),
-                asks,
-            )
-            for row, asks in entering
-            if not row.cloud
-        ]
-    can_ask = (
-        not cluster_config.older_webhooks
-        and len(agent_shards) == 1
-        and len(agent_shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
-    )
-    enforced = any(each.mode is Mode.ENFORCE for each in environments)
+        rules_by_entry[_CREDENTIALS_ENTRY] += _narrow_exec_rules_for_policy(exec_rules)
+
+    # 2. The webhook gets the other rules where it can, and admission policies get the rest.
+    is_enforced = any(each.mode is Mode.ENFORCE for each in environments)
+    policy_inputs = replace(inputs, max_list_length=_MAX_LIST_LENGTH_IN_POLICY)
     policies: list[AdmissionObject] = []
-    for name, rows in placed.items():
-        selectors = {
-            "objectSelector": build_label_object_selector(cluster_config)
-            if name == _ESCALATION_ENTRY
-            else {},
-            "namespaceSelector": build_namespace_name_selector(
-                {*privileged_accounts.namespaces, *clouds, *(place for place, _ in agents)}
-            )
-            if name == _CREDENTIALS_ENTRY
-            else {},
-        }
-        asked, policy_rules = (
-            ([], rows)
-            if not can_ask
-            else _split_rules_for_gardener(rows)
-            if cluster_config.may_hibernate
-            else (rows, [])
-        )
-        if asked:
+    for name, rules in rules_by_entry.items():
+        selectors = _build_selectors(cluster_config, name, inputs)
+        webhook_rules, policy_rules = _divide_rules(cluster_config, rules, agent_shards)
+        if webhook_rules:
             entry = _build_agent_rules_webhook(
-                cluster_config, name, asked, selectors, agent_shards[0], known
+                cluster_config, name, webhook_rules, selectors, agent_shards[0], inputs
             )
             if _fits_expression_limit(entry):
                 entries.append(entry)
             else:
-                policy_rules = rows
-        if policy_rules := [
-            (row, asks) for row, asks in policy_rules if enforced or row.denies_in_audit
-        ]:
+                policy_rules = rules
+        if not is_enforced:
+            policy_rules = [(rule, asks) for rule, asks in policy_rules if rule.denies_in_audit]
+        if policy_rules:
             policies += _build_fallback_admission_policy(
-                cluster_config,
-                name,
-                policy_rules,
-                selectors,
-                agent_shards,
-                replace(known, max_list_length=_MAX_LIST_LENGTH_IN_POLICY),
+                cluster_config, name, policy_rules, selectors, agent_shards, policy_inputs
             )
-    return CompiledAgentRules([*entries, *people], policies)
+    return CompiledAgentRules([*entries, *cloud_entries], policies)
+
+
+def _collect_filter_inputs(
+    cluster_config: ClusterConfig,
+    privileged_accounts: PrivilegedAccounts,
+    identities: Sequence[AgentIdentity],
+    environments: Sequence[ProtectedEnvironment],
+) -> RuleFilterInputs:
+    # One wildcard stands for all accounts of a namespace that holds only agents, so that a new
+    # agent there changes nothing that we compile.
+    agents = {(namespace, "*") for namespace in cluster_config.agents_only}
+    for namespace, name in list_agent_service_accounts(identities):
+        if namespace not in cluster_config.agents_only:
+            agents.add((namespace, name))
+    return RuleFilterInputs(
+        privileged_accounts,
+        agents,
+        listed_kinds=[kind for each in environments for kind in each.resources],
+        max_list_length=_MAX_LIST_LENGTH_IN_ENTRY,
+        cloud=_list_protected_cloud_accounts(environments),
+        data_owners=cluster_config.observed,
+    )
+
+
+def _build_exec_entry(
+    cluster_config: ClusterConfig,
+    exec_rules: _RulesWithOperations,
+    agent_shards: Sequence[AgentShard],
+) -> Json:
+    entry = build_webhook_entry(
+        cluster_config, _PODS_ENTRY, _build_resource_rules(exec_rules), match_agents(agent_shards)
+    )
+    if cluster_config.older_webhooks:
+        return entry  # They evaluate `exec` at the default URL path.
+    return entry | _build_webhook_client_config(cluster_config)
+
+
+def _narrow_exec_rules_for_policy(exec_rules: _RulesWithOperations) -> _RulesWithOperations:
+    """The checks of `exec` that older webhooks leave to an admission policy.
+
+    A policy cannot read the pod, so it denies `exec` in each namespace that has a cloud account, or
+    a ServiceAccount that is privileged elsewhere.
+    """
+
+    def narrow(inputs: RuleFilterInputs) -> str:
+        clouds = {namespace for namespace, _ in inputs.cloud}
+        return inputs.render_in_list_cel(inputs.privileged_accounts.cross_namespace | clouds)
+
+    return [(replace(rule, narrow=narrow), asks) for rule, asks in exec_rules if not rule.cloud]
+
+
+def _build_selectors(
+    cluster_config: ClusterConfig, entry_name: str, inputs: RuleFilterInputs
+) -> dict[str, Json]:
+    selectors: dict[str, Json] = {"objectSelector": {}, "namespaceSelector": {}}
+    if entry_name == _ESCALATION_ENTRY:
+        selectors["objectSelector"] = build_label_object_selector(cluster_config)
+    if entry_name == _CREDENTIALS_ENTRY:
+        namespaces = {namespace for namespace, _ in (*inputs.cloud, *inputs.agents)}
+        namespaces.update(inputs.privileged_accounts.namespaces)
+        selectors["namespaceSelector"] = build_namespace_name_selector(namespaces)
+    return selectors
+
+
+def _divide_rules(
+    cluster_config: ClusterConfig, rules: _RulesWithOperations, agent_shards: Sequence[AgentShard]
+) -> tuple[_RulesWithOperations, _RulesWithOperations]:
+    """Return the rules for the webhook, and those for admission policies."""
+    agents_fit = len(agent_shards) == 1 and len(agent_shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
+    if cluster_config.older_webhooks or not agents_fit:
+        return [], rules
+    if cluster_config.may_hibernate:
+        return _split_rules_for_gardener(rules)
+    return rules, []
 
 
 def _fits_expression_limit(entry: Json) -> bool:
