@@ -198,13 +198,17 @@ def namespace(cluster):
 
 
 def undo(cluster):
-    """Measures the undo of 2,000 changes: ten to each of 200 ConfigMaps."""
-    name, before = cluster.namespace("bench"), {f"key{number}": "old" for number in range(10)}
+    """Measures the undo of 2,000 changes: ten to each of 200 ConfigMaps.
+
+    One overwrites a value, and nine add one. 2,000 overwrites would exceed the agent's share.
+    """
+    name = cluster.namespace("bench")
+    before = {"key0": "old"}
     maps = path("configmaps", namespace=name)
     for number in range(200):
         cluster.api.create(maps, manifest("ConfigMap", f"c{number}", data=before))
-        for key in before:
-            cluster.api_as("kiro").patch(f"{maps}/c{number}", {"data": {key: "new"}})
+        for key in range(10):
+            cluster.api_as("kiro").patch(f"{maps}/c{number}", {"data": {f"key{key}": "new"}})
     time.sleep(2)  # Wait for the history writes that follow the responses.
     with tempfile.TemporaryDirectory() as home:
         person, began = ShellUser.at(cluster.paths, "alice", Path(home)), time.perf_counter()

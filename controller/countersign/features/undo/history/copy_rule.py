@@ -40,7 +40,7 @@ _NEW_OWNER: Final = (
 _NOT_RECORDED_AFTERWARDS: Final = "After this update, the history would take the object for a controller's, and nobody could undo its deletion."
 _SHARE_FULL: Final = (
     "Your share of the history is full, so nobody could undo this. "
-    "A person frees space by deleting copies with `kubectl countersign discard`, or by raising the Helm value history.sizeMiB."
+    "A person frees space by deleting copies with `kubectl countersign discard`. For large objects, raising the Helm value history.sizeMiB helps too."
 )
 _UNWRITABLE: Final = "The history cannot be written, so nobody could undo this. `kubectl countersign doctor` shows a person why."
 REASONS: Final = (
