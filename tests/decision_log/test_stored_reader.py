@@ -11,6 +11,7 @@ import pytest
 from countersign.api.log_segment import COLLECTION
 from countersign.decision_log.stored.segment import parse_segment
 from countersign.decision_log.witnesses import Witness
+from countersign.kube.api import ApiError
 from countersign.operator.stored_log import LogExpiryReconciler
 from tests.support.stored_log import (
     LoggingProcess,
@@ -179,6 +180,15 @@ async def test_expiry_removes_the_slots_beyond_a_ring_that_has_shrunk(world):
     await expire(world)
     assert len(list_segments(world)) == 24
     assert read_stored_lines(world) == before
+
+
+async def test_expiry_before_the_crd_is_served_is_no_failure(world):
+    api = MemoryApi(world=world)
+    api.failing["GET", COLLECTION] = ApiError(404, "404 page not found")
+    await expire(world, api)
+    api.failing["GET", COLLECTION] = ApiError(403, "forbidden")
+    with pytest.raises(ApiError, match="forbidden"):
+        await expire(world, api)
 
 
 async def test_expiry_looks_once_an_hour_unless_it_has_more_to_delete(world):

@@ -38,6 +38,7 @@ SELDOM = {
             ("get", f"{kind}.{OURS}"): "a live look at what memory does not have in this version"
             for kind in OUR_SETTINGS
         },
+        ("create", f"decisionlogsegments.{OURS}"): "it is the first to write into a slot",
         ("get", f"changerequests.{OURS}"): "another replica has opened it a moment before",
         **{
             ("get", f"{kind}."): "is the target there"
@@ -74,6 +75,8 @@ SELDOM = {
             (verb, "leases.coordination.k8s.io"): "the audit log leaves Leases out"
             for verb in ("get", "create", "update")
         },
+        ("create", f"decisionlogsegments.{OURS}"): "it is the first to write into a slot",
+        ("delete", f"decisionlogsegments.{OURS}"): "a segment has expired",
         ("create", "events."): "the audit log leaves Events out",
         **{
             (

@@ -1,7 +1,7 @@
 """Deletes the expired segments of the stored decision log, and reports whether it is being stored."""
 
-from contextlib import suppress
 from datetime import datetime, timedelta
+from http import HTTPStatus
 from typing import Final
 
 from countersign.api.log_segment import COLLECTION, LOG_STORED, RETENTION
@@ -9,7 +9,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.stored.ring import list_segment_metadata
 from countersign.decision_log.stored.segment import Segment, parse_segment
 from countersign.decision_log.stored.shares import Share
-from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
+from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import MalformedObjectError
 from countersign.operator.reports import Condition
@@ -32,10 +32,14 @@ class LogExpiryReconciler:
             return
         self._due = now + _INTERVAL
         for share in Share:
-            # The CRD does not exist yet, or a writer has just reused the oldest slot.
-            with suppress(NotFoundError, ConflictError):
+            try:
                 if await self._delete_expired(share, now) == _MAX_DELETIONS:
                     self._due = None
+            except ApiError as error:
+                # The CRD is not served yet, which the API server answers without a Status and so
+                # not with a NotFoundError. Or a writer has just reused the oldest slot.
+                if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
+                    raise
 
     async def _delete_expired(self, share: Share, now: datetime) -> int:
         """Deletes from the oldest segment on, so that the chain never has a gap. Returns how many
