@@ -242,7 +242,12 @@ class Cluster(RunningCluster):
         name = self.namespace("signed")
         request = self.delete_namespace("kiro", name).held()
         self.approve(request, *who)
-        self.delete_namespace("kiro", name, dry_run=True).passed()
+        # A dry run is denied while the webhook's cache lacks the change request.
+        waiting.until(
+            lambda: self.delete_namespace("kiro", name, dry_run=True).ok,
+            f"the deletion of {name} was to be allowed",
+            explain=lambda: str(self.delete_namespace("kiro", name, dry_run=True)),
+        )
         return name, request
 
     # --- Reading results ---

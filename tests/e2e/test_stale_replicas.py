@@ -60,7 +60,9 @@ class TestStaleReplica:
     ):
         proxy, extra = short_sighted
         name, _ = cluster.create_approved_deletion()
-        assert self.ask(cluster, extra, name)["allowed"] is True
+        waiting.until(
+            lambda: self.ask(cluster, extra, name)["allowed"], "the replica was to see the approval"
+        )
         proxy.freeze_watches()
         # The wait ends before the default of COUNTERSIGN_STALE_AFTER, which is a minute.
         waiting.until(
