@@ -12,9 +12,9 @@ class ApprovedDeletionScope(NamedTuple):
     """The field `history` of a deletion record.
 
     `uids` are those of the target and of the namespaces that it owns. `since` is when the deletion
-    was requested. `usable` is the time by which the last deletion that the approval allows has
-    begun. `unused` means that the target still existed then. `promised` means that reviewers were
-    told that its objects can be restored.
+    was requested, less a margin for clock skew. `usable` is the time by which the last deletion
+    that the approval allows has begun. `unused` means that the target still existed then.
+    `promised` means that reviewers were told that its objects can be restored.
     """
 
     uids: frozenset[str]
@@ -46,8 +46,10 @@ class ApprovedDeletionScope(NamedTuple):
 def parse_deletion_scope(
     deletion_record: JsonObject, *, is_approval_unused: bool
 ) -> ApprovedDeletionScope | None:
-    """Read the field `history` of a deletion record. Return None for own work, and for a record
-    from an earlier version, which has copies of the objects instead.
+    """Read the field `history` of a deletion record.
+
+    Return None for own work, and for a record from an earlier version, which has copies of the
+    objects instead.
     """
     if "history" not in deletion_record:
         return None

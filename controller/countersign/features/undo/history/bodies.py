@@ -1,5 +1,6 @@
-"""Builds the body of a history entry: what `undo` needs to revert a request, and to prove that the
-API server stored it.
+"""Builds the body of a history entry.
+
+The body has what `undo` needs to revert a request, and to prove that the API server stored it.
 """
 
 from countersign.features.undo.history.entry import (

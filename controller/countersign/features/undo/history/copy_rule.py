@@ -1,5 +1,6 @@
-"""No copy, no destruction: an agent's write that destroys something of other people's is allowed
-only together with its copy (docs/reference/change-history.md).
+"""Allows an agent to destroy what others created only if the history stores a copy of it.
+
+The manual describes this rule (docs/reference/change-history.md, No copy, no destruction).
 """
 
 from contextlib import suppress
@@ -102,8 +103,10 @@ class CopyRule:
     async def copy_or_deny(
         self, request: Request, snapshot: Snapshot, draft: Draft
     ) -> AdmissionAnswer | str:
-        """Return the denial, or else why the write cannot be undone, which is "" once its copy is
-        stored.
+        """Store the copy that the write needs, or deny the write.
+
+        Return the denial, or else why the write cannot be undone. That reason is "" once the copy
+        is stored, and for a dry run.
         """
         if gains_owner(request):
             return deny_without_copy(request, snapshot, _NEW_OWNER)

@@ -1,5 +1,6 @@
-"""Finds out whether an agent created an object. Most kinds have no created-by annotation, but the
-history records what agents create.
+"""Finds out whether an agent created an object.
+
+Most kinds have no created-by annotation, but the history records what agents create.
 """
 
 from typing import Final
@@ -17,8 +18,9 @@ _MAX_REMEMBERED: Final = 20_000
 
 
 class CreationLookup:
-    """Reads the entries of creations from the namespace `store`. It remembers those that it has
-    seen, since an object's creator never changes.
+    """Reads the entries of creations from the namespace `store`.
+
+    It remembers those that it has seen, since an object's creator never changes.
     """
 
     def __init__(self, api: Api, *, store: str) -> None:

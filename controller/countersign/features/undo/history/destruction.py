@@ -1,5 +1,6 @@
-"""Says what a write destroys, and in which environments the history owes a copy of it
-(docs/reference/change-history.md, No copy, no destruction).
+"""Says what a write destroys, and in which environments the history must store a copy of it.
+
+The manual describes this rule (docs/reference/change-history.md, No copy, no destruction).
 """
 
 from collections.abc import Sequence
@@ -37,8 +38,10 @@ def find_environments(place: ObjectLocation, snapshot: Snapshot) -> Sequence[Pro
 
 
 def identify_destroyed_part(request: Request) -> str:
-    """Return `WHOLE_OBJECT` for a deletion, a digest of the keys whose values an update changes or
-    removes, or "" if the write destroys nothing.
+    """Identify what a write destroys, or return "" if it destroys nothing.
+
+    For a deletion, the result is `WHOLE_OBJECT`. For an update of a Secret or ConfigMap, it is a
+    digest of the keys whose values the update changes or removes.
     """
     if request.operation is Operation.DELETE:
         return WHOLE_OBJECT
@@ -54,8 +57,9 @@ def identify_destroyed_part(request: Request) -> str:
 
 
 def gains_owner(request: Request) -> bool:
-    """Whether the garbage collector may delete the object after this update. The history never sees
-    that deletion, and it may come after any copy has expired.
+    """Whether this update adds an owner, with which the garbage collector may delete the object.
+
+    The history never sees that deletion, and it may come after any copy has expired.
     """
     return (
         request.operation is Operation.UPDATE
@@ -65,8 +69,9 @@ def gains_owner(request: Request) -> bool:
 
 
 def becomes_ephemeral(request: Request) -> bool:
-    """Whether the history would take the object for a controller's after this update, and so would
-    not record its deletion.
+    """Whether this update makes the object look like one that a controller recreates.
+
+    The history would then not record its deletion.
     """
     place = locate_object(request)
     return (

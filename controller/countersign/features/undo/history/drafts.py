@@ -36,8 +36,9 @@ class Draft(NamedTuple):
 def draft_entry(
     request: Request, snapshot: Snapshot, now: datetime, *, with_secrets: bool
 ) -> Draft | None:
-    """Return None for an update that changes nothing. `with_secrets` says whether the contents of
-    Secrets are recorded.
+    """Build the draft of a write's entry, or return None for an update that changes nothing.
+
+    `with_secrets` says whether the contents of Secrets are recorded.
     """
     place = locate_object(request)
     body = build_history_entry_body(

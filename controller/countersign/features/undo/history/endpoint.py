@@ -1,7 +1,8 @@
 """Answers the reviews at /history, which the API server sends for each write that may be recorded.
 
-Its webhook entries fail open: if a review gets no answer, or an HTTP error, the write is allowed
-without a copy. So an agent whose write cannot be copied gets a denial, whatever the cause.
+The webhook entries for agents' writes fail open: if a review gets no answer, or an HTTP error, the
+write is allowed without a copy. So an agent whose write cannot be copied gets a denial, whatever
+the cause.
 """
 
 import logging
@@ -57,8 +58,10 @@ class HistoryEndpoint:
         return build_history_webhook_url_path(snapshot, self._settings.namespace)
 
     async def answer_review(self, request: Request) -> HttpReply:
-        """Raises InvalidReviewError. The API server then allows ordinary work, and controllers that
-        carry out an approved deletion retry.
+        """Record the request or deny it, and return the reply for the API server.
+
+        Raises InvalidReviewError if the change cannot be recorded now. The API server then allows
+        ordinary work, and controllers that carry out an approved deletion retry.
         """
         try:
             answer = await self._answer(request)
@@ -68,7 +71,7 @@ class HistoryEndpoint:
                 HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         except Exception:
-            # An agent may have written the object so that copying it fails, by deep nesting for one.
+            # An agent may have written the object so that copying fails, such as by deep nesting.
             if reply := self._deny_if_copy_is_owed(request, COPY_FAILED):
                 _log.exception("review %s: copying failed, so it was denied", request.uid)
                 return reply
@@ -97,8 +100,9 @@ class HistoryEndpoint:
         return answer if answer.allowed else self._log_denial(request, answer, started)
 
     def _has_own_approval_rule(self, request: Request) -> bool:
-        """Reviewers can approve a write to a Secret that the history does not record. So it is not
-        denied as a workaround for a pending change request.
+        """Whether reviewers can approve this write, because the history does not record Secrets.
+
+        Such a write is not denied as a workaround for a pending change request.
         """
         is_unrecorded = not self._settings.history_secrets
         return is_unrecorded and UNRECORDED_SECRET_RULE.matches_request(request)

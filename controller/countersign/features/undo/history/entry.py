@@ -1,6 +1,7 @@
 """A history entry, which records one change, and its storage format.
 
-Later versions must be able to read this format (docs/reference/change-history.md, Where entries are stored).
+Later versions must be able to read this format
+(docs/reference/change-history.md, Where entries are stored).
 
 An entry is a ConfigMap. Its annotation says who changed what, and its data has the body. A body
 that not every reader of ConfigMaps may see is `sealed`: it is stored in a Secret of the same name.
@@ -29,16 +30,18 @@ from countersign.kube.times import render_time_microseconds
 from countersign.presentation.printable import sanitize_line
 
 FORMAT: Final = "1"
-"""The format version, stored in the label LABEL_HISTORY. Readers skip entries of other versions,
-and ignore fields that they do not know.
+"""The format version, stored in the label LABEL_HISTORY.
+
+Readers skip entries of other versions, and ignore fields that they do not know.
 """
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
 LABEL_SECOND: Final = f"{GROUP}/second"
 BODY_KEY: Final = "body.json.gz"
 REACH: Final = "reach"
-"""The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry,
-by pool and then by agent.
+"""The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry.
+
+The times are grouped by pool, and then by agent.
 """
 
 CONTROLLERS: Final = (
@@ -101,9 +104,9 @@ class HistoryEntry(NamedTuple):
     """The header of one recorded change. features/undo/history/bodies.py describes its body.
 
     `agents` are the requester's AgentIdentities. `based_on` is the resourceVersion before the
-    change. `terminating` means that the object was deleted while its namespace was being deleted.
-    `owners` are UIDs. `size` is that of the compressed body. `lost` says why there is no body, or
-    is "".
+    change. `terminating` means that somebody other than a built-in controller deleted the object
+    while its namespace was being deleted. `owners` are UIDs. `size` is that of the compressed body.
+    `lost` says why there is no body, or is "".
 
     `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
     `has_gap` means that a later update of this object by the same agent was evicted.
@@ -129,8 +132,9 @@ class HistoryEntry(NamedTuple):
 
     @property
     def author(self) -> str:
-        """Who made the change: the agent's name, another requester's username, or "" for the
-        built-in controllers.
+        """The name of the agent that made the change, or the username of any other requester.
+
+        It is "" for the built-in controllers.
         """
         return (
             self.agents[0] if self.agents else "" if self.username in CONTROLLERS else self.username

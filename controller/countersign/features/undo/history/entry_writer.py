@@ -24,14 +24,16 @@ _log: Final = logging.getLogger(__name__)
 
 _WRITE_TIMEOUT: Final = 4.0
 _MAX_INCOMPLETE_ENTRIES: Final = 1000
-# The limit on writes that continue after the admission response. Beyond that, updates wait for
-# their write, which bounds memory use.
+# The limit on writes that continue after the admission response. Beyond that, updates and creations
+# wait for their write, which bounds memory use.
 _MAX_BACKGROUND_WRITES: Final = 16
 
 
 class HistoryWriteFailure(NamedTuple):
-    """A failed history write. It omits the API server's message, since a policy that denies a
-    Secret may quote its contents. `status` is 0 if there is no answer yet.
+    """A failed history write.
+
+    It omits the API server's message, since a policy that denies a Secret may quote its contents.
+    `status` is 0 if there is no answer yet.
     """
 
     status: int

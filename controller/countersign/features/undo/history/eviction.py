@@ -18,15 +18,17 @@ AGENT_SHARE: Final = 1 / 16
 # the size in bytes of a history ConfigMap or Secret without its payload
 _OBJECT_OVERHEAD: Final = 1500
 MAX_ENTRIES: Final = 20_000
-"""The number of entries is limited too, since many controllers cache every ConfigMap or Secret of
-the cluster, and each one costs them memory.
+"""The number of entries is limited too.
+
+Many controllers cache every ConfigMap or Secret of the cluster, and each one costs them memory.
 """
 _LARGE_ENTRY_BYTES: Final = 16 * 1024
 
 
 def compute_entry_storage_cost(entry: HistoryEntry, history_max_bytes: int) -> int:
-    """The bytes that an entry counts for. However small it is, it counts for at least one
-    `MAX_ENTRIES`th of the store.
+    """Return the number of bytes that an entry counts for.
+
+    However small it is, it counts for at least the store's size divided by `MAX_ENTRIES`.
     """
     return max(
         entry.size + _OBJECT_OVERHEAD * (2 if entry.sealed else 1),
@@ -41,8 +43,10 @@ def choose_eviction_pool(entry: HistoryEntry, deletion_record_name: str) -> str:
 def select_history_entries_to_evict(
     entries: Iterable[tuple[HistoryEntry, str]], max_bytes: int, first_copies: Container[str] = ()
 ) -> Iterator[tuple[HistoryEntry, str]]:
-    """Yield the entries to evict, each with its pool. `entries` pairs each entry with the record of
-    its approved deletion, or "". `first_copies` are names of entries.
+    """Yield the entries to evict, each with its pool.
+
+    `entries` pairs each entry with the name of the record of its approved deletion, or "".
+    `first_copies` are names of entries.
 
     Large entries are evicted before small ones, then the oldest first. So Helm's old releases do
     not push out a deleted key.
@@ -78,8 +82,9 @@ def select_history_entries_to_evict(
 def _count_used_bytes(
     entries: Iterable[HistoryEntry], max_bytes: int, first_copies: Container[str]
 ) -> int:
-    """An agent's first copies count only up to its share. It can exceed that for some seconds, and
-    must not push out the entries of others by that.
+    """Add up the bytes of these entries, counting first copies only up to one agent's share.
+
+    An agent can exceed its share for some seconds, and that must not evict the entries of others.
     """
     first = 0
     others = 0

@@ -30,8 +30,8 @@ class RecordedChange(NamedTuple):
 
     `selected` is False if the change only serves as evidence about others. `undone` means that an
     earlier undo reverted it, except for `open_fields`. `proven` is False for an update that later
-    states neither prove nor rule out. `is_from_operator` means that it comes from a deletion record,
-    which cannot be forged, and not from the history.
+    states neither prove nor rule out. `is_from_operator` means that it comes from a deletion
+    record, which cannot be forged, and not from the history.
     """
 
     entry: HistoryEntry
@@ -57,8 +57,9 @@ class RecordedChange(NamedTuple):
 def select_changes_persisted_by_api_server(
     changes: Sequence[RecordedChange], live_object: JsonObject
 ) -> list[RecordedChange]:
-    """Of the changes to one object name, return those that the API server may have stored. Both
-    lists have the oldest first.
+    """Of the changes to one object name, return those that the API server may have stored.
+
+    Both `changes` and the result have the oldest first.
     """
     by_uid: dict[str, list[RecordedChange]] = {}
     for change in changes:
@@ -124,8 +125,9 @@ def _was_updated_after_deletion(
 def _select_persisted_updates(
     updates: Sequence[RecordedChange], last_object_state: JsonObject
 ) -> Iterator[RecordedChange]:
-    """Yield the updates that may have been stored, walking back from the object's last state one
-    resourceVersion at a time.
+    """Yield the updates that may have been stored, the latest first.
+
+    This walks back from the object's last state, one resourceVersion at a time.
     """
     state: Json = deepcopy(dict(last_object_state))
     following, generation = (
@@ -157,8 +159,10 @@ def _select_persisted_updates(
 
 
 def _bridge_gap(first_copy: RecordedChange, next_version: JsonObject) -> RecordedChange:
-    """Count the values of the next known version as this update's, since the agent's updates in
-    between were evicted. Otherwise it could make them pass for somebody else's.
+    """Count the values of the next known version as the values that this update wrote.
+
+    The agent's updates in between were evicted. Otherwise the agent could make them look like
+    somebody else's.
     """
     fields = [
         with_new_value_from(next_version, field) if field["path"][0] in VALUE_MAPS else field
@@ -176,8 +180,10 @@ def _exceeds_object_generation(attempted_update: RecordedChange, generation: int
 def _score_update_against_next_version(
     attempted_update: RecordedChange, next_version: JsonObject, next_digest: str
 ) -> float:
-    """Rate how well the next version matches the attempt: 2 if it is exactly the attempt's result,
-    and otherwise the fraction of the attempt's fields that it has.
+    """Rate how well the next version matches the attempt.
+
+    The score is 2 if that version is exactly the attempt's result. Otherwise it is the fraction of
+    the attempt's fields that the version has.
     """
     if next_digest and get_string(attempted_update.body, "after") == next_digest:
         return 2

@@ -1,5 +1,6 @@
-"""Returns reverted fields to their previous field managers, so that server-side apply keeps
-working.
+"""Returns reverted fields to their previous field managers.
+
+This keeps server-side apply working.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,8 +27,10 @@ def restore_field_managers(
     earlier_managed_fields: Sequence[Sequence[JsonObject]],
     our_manager: str,
 ) -> list[JsonObject]:
-    """Return the managedFields `current_managed_fields` without `our_manager`. Each of its fields goes to its
-    owners in the first snapshot of `earlier_managed_fields` that has the field.
+    """Return `current_managed_fields` without `our_manager`.
+
+    Each field of that manager goes to its owners in the first snapshot of `earlier_managed_fields`
+    that has the field.
     """
     managers = {
         _get_field_manager_key(each): each

@@ -58,8 +58,9 @@ def compute_digest(value: object) -> str:
 
 
 def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = False) -> list[Json]:
-    """List the fields that differ between two versions of an object. With `omit_new_values`, leave out the
-    new values.
+    """List the fields that differ between two versions of an object.
+
+    With `omit_new_values`, leave out the new values.
     """
     found = []
     for path, before, after in _walk_differences(
@@ -77,8 +78,10 @@ def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = Fal
 
 
 def select_client_written_fields(document: JsonObject) -> Json:
-    """The parts of an object that clients write: no status, and of the metadata only owners,
-    finalizers, and labels and annotations that are not ours.
+    """Return the parts of an object that clients write.
+
+    The status is left out. Of the metadata, only owners, finalizers, and the labels and annotations
+    that are not ours remain.
     """
     metadata = {
         key: value
@@ -269,8 +272,9 @@ def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> b
 
 
 def _was_false_dropped(document: JsonObject, field: JsonObject) -> bool:
-    """Whether the update turned off a flag of Argo CD's automated sync, and Argo CD has since
-    rewritten the Application without it. Older versions omit such a flag when it is false.
+    """Whether the update set a flag of Argo CD's automated sync to false, and the flag is now gone.
+
+    Older versions of Argo CD omit such a flag when they rewrite the Application.
     """
     return (
         field["path"][:-1] == ["spec", "syncPolicy", "automated"]
@@ -302,8 +306,9 @@ def format_field_path(field: JsonObject) -> str:
 
 
 def build_old_or_new_side_of_diff(fields: Sequence[JsonObject], side: str) -> Json:
-    """Build an object with only these fields, as one side of a diff. `side` is "old" or
-    "new".
+    """Build an object with only these fields, as one side of a diff.
+
+    `side` is "old" or "new".
     """
     root: Json = {}
     for field in fields:

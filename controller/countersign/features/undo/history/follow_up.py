@@ -1,7 +1,9 @@
-"""Follow-up denials: while an agent's change request is pending or was recently rejected, denies
-its other destructive requests in that namespace (decision/follow_up.py).
+"""Denies an agent's other destructive requests in a namespace in which it has been denied.
 
-These requests arrive through the history's webhook entry, which fails open.
+These follow-up denials apply while the agent's change request is pending, and for some time after
+it was rejected or withdrawn (decision/follow_up.py).
+
+The requests arrive through the history's webhook entries, which fail open for them.
 """
 
 import asyncio
@@ -42,7 +44,7 @@ from countersign.webhook.evaluate import ChangeEvaluator
 _log: Final = logging.getLogger(__name__)
 
 # The timeout for API reads. Together with the timeout defined below, it must stay under the two
-# seconds that the API server waits for this webhook.
+# seconds that the API server waits for this webhook on an update or an eviction.
 _READ_TIMEOUT: Final = 1.2
 _ANNOTATE_TIMEOUT: Final = 0.5
 _MAX_LISTED_ATTEMPTS: Final = 30
@@ -62,8 +64,9 @@ class FollowUpDenier:
         self._creations = creations
 
     async def find_denial_of_workaround_attempt(self, request: Request) -> AdmissionAnswer | None:
-        """Return the follow-up denial, or None if the request may proceed. Raises CannotDecideError until
-        the cache has synced.
+        """Return the follow-up denial, or None if the request may proceed.
+
+        Raises CannotDecideError until the cache has synced.
         """
         is_eviction, clock = request.subresource == "eviction", self._dependencies.clock
         verb = "evict" if is_eviction else get_destructive_verb(request)
@@ -135,8 +138,10 @@ class FollowUpDenier:
         object_location: ObjectLocation,
         blocks_by_namespace: Mapping[str, FollowUpBlock],
     ) -> FollowUpBlock | None:
-        """Check an eviction, even of a pod that a controller would replace, since `kubectl drain`
-        still evicts after its cordon was denied.
+        """Return the restriction that applies to the eviction of a pod, or None.
+
+        Even a pod that a controller would replace is checked, since `kubectl drain` still evicts
+        after its cordon was denied.
         """
         try:
             pod = await self._api.get(object_location.api_path)
@@ -149,8 +154,10 @@ class FollowUpDenier:
     async def _find_block_on_namespaced_deletion(
         self, request: Request, blocks_by_namespace: Mapping[str, FollowUpBlock]
     ) -> FollowUpBlock | None:
-        """Return the restriction that applies to a namespaced object, or None. A pod in another
-        namespace is treated like its node, since a drain evicts all pods on the node.
+        """Return the restriction that applies to a namespaced object, or None.
+
+        A pod in another namespace is treated like its node, since a drain evicts all pods on the
+        node.
         """
         if not isinstance(change := parse_deletion(request), Deletion):
             return None
@@ -162,10 +169,9 @@ class FollowUpDenier:
         return None if await self._was_created_by_requester(request) else closed
 
     async def _is_decided_by_validating_webhook(self, request: Request, change: Deletion) -> bool:
-        """Whether /validate also evaluates this request, because of its kind or because the object
-        owns data or workloads.
+        """Whether /validate also evaluates this request, so that reviewers can approve it.
 
-        In that case, reviewers can approve it.
+        It does so because of the object's kind, or because the object owns data or workloads.
         """
         if request.operation is not Operation.DELETE and not is_only_scale_to_zero(request):
             return False
@@ -198,8 +204,9 @@ class FollowUpDenier:
     async def _find_block_on_node_cordon(
         self, node: str, blocks_by_namespace: Mapping[str, FollowUpBlock]
     ) -> FollowUpBlock | None:
-        """Return the restriction of any namespace that has a pod on this node. This catches the
-        cordon with which a drain begins.
+        """Return the restriction of any namespace that has a pod on this node, or None.
+
+        This catches the cordon with which a drain begins.
         """
         query = {"fieldSelector": f"spec.nodeName={node}", "resourceVersion": "0"}
         pods = get_list(
@@ -216,6 +223,7 @@ class FollowUpDenier:
 
     async def _note_denied_attempt_on_change_request(self, request_name: str, attempt: str) -> None:
         """Add the denied attempt to the change request's annotation for reviewers, if time allows.
+
         The decision log has all attempts anyway.
         """
         path = f"/apis/{API_VERSION}/changerequests/{request_name}"

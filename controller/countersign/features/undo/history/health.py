@@ -1,5 +1,6 @@
-"""Checks with dry-run writes whether the history can be written, and reports the result in a
-condition and a metric.
+"""Checks with dry-run writes whether the history can be written.
+
+It reports the result in a condition and a metric.
 """
 
 from collections.abc import Callable
@@ -20,8 +21,10 @@ _BUSY_TOLERATED: Final = timedelta(minutes=1)
 
 
 class HistoryHealthReconciler:
-    """Probes the history store. `gauge` receives whether the last probe failed. `enabled` says
-    whether the history is on. `get_webhook_error` says why its webhook is not configured.
+    """Probes the history store, and reports whether changes can be recorded.
+
+    `gauge` receives True if the probe fails or the history's webhook is not configured. `enabled`
+    says whether the history is on. `get_webhook_error` says why its webhook is not configured.
     """
 
     def __init__(
@@ -49,8 +52,9 @@ class HistoryHealthReconciler:
         """When a probe by this process last failed."""
 
     async def get_write_error(self) -> str:
-        """Why the history cannot be written, or "" if it can. The result is at most three seconds
-        old.
+        """Return why the history cannot be written, or "" if it can or is disabled.
+
+        The result is at most three seconds old.
         """
         now = self._clock.now()
         if self._enabled and not (
@@ -77,7 +81,10 @@ class HistoryHealthReconciler:
         return str(error)
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Report whether the history is writable, and return when to probe next. Raises ApiError."""
+        """Report whether the history is writable, and return when to probe next.
+
+        Raises ApiError.
+        """
         fault = await self.get_write_error()
         condition = self._build_history_writable_condition(fault)
         self._gauge(condition.holds is False)

@@ -33,8 +33,9 @@ _STORAGE_GROUPS: Final = ("snapshot.storage.k8s.io", "objectstorage.k8s.io")
 
 
 def parse_record_name(place: ObjectLocation) -> tuple[str, int]:
-    """The release, as NAMESPACE/NAME, and the revision that a record at this place would have.
-    ("", 0) if Helm would store none there.
+    """Return the release, as NAMESPACE/NAME, and the revision of a record at this place.
+
+    Return ("", 0) if Helm would store no record there.
     """
     found = re.fullmatch(_RECORD_NAME, place.name)
     if not found or place.qualified_resource not in ("secrets", "configmaps"):
@@ -81,8 +82,9 @@ def identify_release(step: UndoStep) -> UndoStep:
 def find_helm_upgrades(
     record_changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
 ) -> Iterator[tuple[ObjectLocation, set[str]]]:
-    """Yield the record of each upgrade in `record_changes`, with the names of the `entries` that
-    the same user caused during the upgrade.
+    """Yield the record of each upgrade in `record_changes`.
+
+    With each record come the names of the `entries` that the same user caused during the upgrade.
     """
     for change in record_changes:
         made = change.entry
@@ -100,8 +102,11 @@ def find_helm_upgrades(
 def _find_end_of_upgrade(
     made: HistoryEntry, record_changes: Sequence[RecordedChange]
 ) -> datetime | None:
-    """Helm creates the record as pending, and updates it before each hook. The upgrade ends with
-    the update that changes its status. None if Helm was stopped before that.
+    """Return when the upgrade that created a record ended, or None if the history does not show it.
+
+    Helm creates the record as pending, and updates it before each hook. The upgrade ends with the
+    update that changes its status. Without such an update, it ends with the last update whose
+    contents are unknown, or else just before the release's next record is created.
     """
     release = parse_record_name(made.place)[0]
     updates: list[datetime] = []
@@ -136,8 +141,9 @@ def select_new_records(steps: Iterable[UndoStep]) -> list[UndoStep]:
 def adjust_steps_for_release(
     steps: Sequence[UndoStep], record: UndoStep, live_records: Sequence[JsonObject] | None
 ) -> list[UndoStep]:
-    """Adjust the steps of the release to which the new `record` belongs. `live_records` are the
-    objects with the labels of its records, or None if they cannot be read.
+    """Adjust the steps of the release to which the new `record` belongs.
+
+    `live_records` are the objects with the labels of its records, or None if they cannot be read.
     """
     own = [each for each in select_new_records(steps) if each.release == record.release]
     first = min(each.revision for each in own)
@@ -198,8 +204,9 @@ def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
 def skip_with_whole_upgrades(
     steps: Sequence[UndoStep], places: Collection[ObjectLocation], reason: str
 ) -> list[UndoStep]:
-    """Skip these objects, and the Helm upgrades that they are part of, so that none is reverted by
-    half.
+    """Skip these objects, and the Helm upgrades that they are part of.
+
+    So no upgrade is reverted only in part.
     """
     reverted = {
         each.release for each in steps if each.revision and each.action is UndoAction.DELETE

@@ -1,5 +1,7 @@
-"""The inventory: the objects that the operator found in a deletion's target when the deletion was
-approved.
+"""Builds and reads the inventory of an approved deletion.
+
+The inventory lists the objects that the operator found in the deletion's target when the deletion
+was approved.
 
 History entries can be missing or forged. The operator reads these objects from the API server
 itself, so `undo` can detect missing entries and rule out forged ones.
@@ -42,8 +44,9 @@ class InventoryItem(NamedTuple):
 
 
 def compute_contents_digest(object_location: ObjectLocation, document: JsonObject) -> str:
-    """The digest of the manifest that `undo` would create. Deletion records store it, so it must
-    never change for a given object.
+    """Return the digest of the manifest that `undo` would create.
+
+    Deletion records store it, so it must never change for a given object.
     """
     made = build_restore_manifest(object_location, document)
     metadata = {
@@ -70,8 +73,9 @@ def render_inventory(inventory: Iterable[InventoryItem]) -> str:
 
 
 def parse_inventory(serialized: str) -> list[InventoryItem]:
-    """Parse a deletion record's inventory. It is empty if an earlier version wrote the record, or
-    if the list is corrupt.
+    """Parse a deletion record's inventory.
+
+    The result is empty if an earlier version wrote the record, or if the list is corrupt.
     """
     try:
         found = get_list(parse_json(serialized), "objects")
@@ -90,8 +94,9 @@ def parse_inventory(serialized: str) -> list[InventoryItem]:
 def is_object_listed_in_inventory(
     inventory: Iterable[InventoryItem], object_location: ObjectLocation, document: JsonObject
 ) -> bool:
-    """Whether the operator saw an object with exactly these contents at this location. A matching
-    name or UID proves nothing.
+    """Whether the operator saw an object with exactly these contents at this location.
+
+    A matching name or UID proves nothing.
     """
     digests = [each.digest for each in inventory if each.place == object_location]
     return bool(digests) and compute_contents_digest(object_location, document) in digests

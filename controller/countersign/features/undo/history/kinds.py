@@ -1,5 +1,7 @@
-"""Classifies kinds for the history: which are not recorded, which have their body stored in a
-Secret, and which `undo` does not restore.
+"""Classifies kinds for the history.
+
+It says which kinds are not recorded, which have their body stored in a Secret, and which `undo`
+does not restore.
 """
 
 import re
@@ -82,8 +84,9 @@ def would_creation_start_backup_or_job(object_location: ObjectLocation) -> bool:
 
 
 def must_store_history_in_secret(object_location: ObjectLocation) -> bool:
-    """Whether the entry's body must be stored in a Secret. Custom resources may contain passwords,
-    too.
+    """Whether the entry's body must be stored in a Secret.
+
+    This also applies to custom resources, since they may contain passwords too.
     """
     return (
         object_location.qualified_resource == "secrets"

@@ -35,14 +35,13 @@ _SET_BY_CLUSTER: Final = (
     "service.beta.kubernetes.io/hash",
     "service.k8s.alibaba/loadbalancer-id",
 )
-"""Prefixes of the labels and annotations that the cluster sets, and that a restored object must not
-have.
-"""
+"""Prefixes of the labels and annotations that the cluster sets, which a restored object omits."""
 
 
 def build_restore_manifest(object_location: ObjectLocation, document: JsonObject) -> Json:
-    """A manifest that recreates the object, without owners and finalizers. Only custom resources
-    keep their status.
+    """Build a manifest that recreates the object, without owners and finalizers.
+
+    Only custom resources keep their status.
     """
     made = deepcopy(
         {

@@ -98,9 +98,9 @@ class UndoStep(NamedTuple):
     `wanted` is the object as it was before the changes, and `live` as it is now; each is empty if
     there is none. `load_changes` are the selected changes that were stored. `left` says why the
     object will not be as before, or is "". `open_fields` are the fields that cannot be reverted.
-    `is_touched` means that the object is new, and differs from what the changes made of it. `error`
-    says why no step could be planned. `release` is the object's Helm release as NAMESPACE/NAME, and
-    `revision` is set if the object is one of its records.
+    For a new object, `is_touched` means that it differs from what the changes made of it; for other
+    objects, it has no meaning. `error` says why no step could be planned. `release` is the object's
+    Helm release as NAMESPACE/NAME, and `revision` is set if the object is one of its records.
     """
 
     action: UndoAction
@@ -120,7 +120,7 @@ class UndoStep(NamedTuple):
         return self._replace(action=UndoAction.CANNOT, note=reason, left=reason)
 
     def collect_changes_needing_no_more_undo(self) -> dict[str, list[str]]:
-        """The changes that need no further undo, each with its fields that could not be reverted."""
+        """Map each change that needs no further undo to its fields that could not be reverted."""
         if self.action is not UndoAction.NOTHING and not (
             self.action is UndoAction.STAYS and self.open_fields
         ):
@@ -221,7 +221,7 @@ class _UndoSimulation:
         return taken
 
     def list_conflicting_fields(self) -> list[str]:
-        """The fields that have neither the values that the changes gave them, nor their old ones."""
+        """List the fields that have neither their old values nor those that the changes wrote."""
         return sorted(
             name
             for name, field in self._failed.items()
@@ -332,9 +332,7 @@ def _plan_update_undo(
 
 
 def _could_revert_delete_data(desired_object: JsonObject, live_object: JsonObject) -> bool:
-    """Whether restoring the old fields would make a controller delete PVCs, a disk, or the object
-    itself.
-    """
+    """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
     was, now = get_mapping(desired_object, "spec"), get_mapping(live_object, "spec")
     frees = (
         get_string(was, "persistentVolumeReclaimPolicy")
@@ -534,7 +532,7 @@ def plan_undo(
 def assess_changes(
     step: UndoStep, changes: Sequence[RecordedChange]
 ) -> list[tuple[RecordedChange, UndoState]]:
-    """Each stored change of a step, and whether it can be undone together with the later changes."""
+    """Return each stored change of a step, and whether it can be undone with the later changes."""
     if step.error == _UNREADABLE:
         return [(each, UndoState.UNREADABLE) for each in changes if each.selected]
     if not step.error:

@@ -54,13 +54,14 @@ _ENTRIES_PER_INTERVAL: Final = 10_000
 # After deleting this many history entries, stop so that the other reconcilers can run.
 _MAX_DELETIONS_PER_PASS: Final = 300
 # The maximum number of agents for which the time of the newest evicted history entry is stored, per
-# category of entries.
+# pool.
 _MAX_AGENTS_IN_REACH: Final = 1000
 
 
 class HistoryPruneReconciler:
-    """Prunes the history. `size` is the store's size limit in bytes. `gauge` receives how full each
-    agent's share is.
+    """Prunes the history.
+
+    `size` is the store's size limit in bytes. `gauge` receives how full each agent's share is.
 
     Call `handle_config_map_event` for each watch event on the ConfigMaps at `path`.
     """
@@ -107,8 +108,9 @@ class HistoryPruneReconciler:
             del self._deleted[entry.uid]
 
     async def fetch_namespace_history_entries(self, namespace: str) -> list[HistoryEntry]:
-        """List a namespace's history entries with a live read, since the watch may lag. Raises
-        ApiError.
+        """List a namespace's history entries with a live read, since the watch may lag.
+
+        Raises ApiError.
         """
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
@@ -133,8 +135,9 @@ class HistoryPruneReconciler:
             )
 
     async def reconcile(self, _snapshot: Snapshot) -> datetime | None:
-        """Delete expired entries, and evict others if the store is too large. Raises
-        CountersignError.
+        """Delete expired entries, and evict others if the store is too large.
+
+        Raises CountersignError.
         """
         self._objects.check()
         now = self._clock.now()
@@ -180,8 +183,9 @@ class HistoryPruneReconciler:
     async def _mark_gaps(
         self, first_copies: Sequence[HistoryEntry], evictions: Sequence[tuple[HistoryEntry, str]]
     ) -> None:
-        """Note on first copies that a later update is missing. Otherwise `undo` would take that
-        update for somebody else's, and leave its values.
+        """Note on first copies that a later update is missing.
+
+        Otherwise `undo` would treat that update as somebody else's, and leave its values.
         """
         newest: dict[tuple[str, str], datetime] = {}
         for entry, _ in evictions:
@@ -222,8 +226,10 @@ class HistoryPruneReconciler:
         return [(entry, find_deletion_record(entry)) for entry in self._entries.values()]
 
     async def _evict_history_entry(self, entry_and_pool: tuple[HistoryEntry, str]) -> None:
-        """Evict one entry. An entry of an approved deletion only loses its body, so that `undo` can
-        report what is missing.
+        """Evict one entry, or delete an expired one, whose pool is "".
+
+        An entry of an approved deletion first loses only its body, so that `undo` can report what
+        is missing.
         """
         entry, pool = entry_and_pool
         if pool != SIGNED or entry.lost:

@@ -72,8 +72,10 @@ class HistoryRecorder:
         self._rule = rule
 
     async def record_or_deny(self, request: Request, allow: AdmissionAnswer) -> AdmissionAnswer:
-        """Record a write. Return `allow`, with a warning if the write cannot be undone, or a denial
-        if it needs a copy and gets none. Raises CannotDecideError.
+        """Record a write, or deny it if it needs a copy and gets none.
+
+        Return the denial, or `allow` with a warning added if the write cannot be undone. Raises
+        CannotDecideError.
         """
         snapshot = self._state.snapshot()
         is_approved = allow.reason in BY_APPROVAL or allow.reason is Reason.OWN_WORK
@@ -98,8 +100,9 @@ class HistoryRecorder:
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
     ) -> AdmissionAnswer:
-        """Record a write that /validate or /rules allows, unless /history certainly does. Raises
-        CannotDecideError.
+        """Record a write that /validate or /rules allows, unless /history certainly records it.
+
+        Raises CannotDecideError.
         """
         if not may_be_left_to_decision(request):
             return allow
@@ -113,8 +116,9 @@ class HistoryRecorder:
     async def wait_until_deletion_can_be_recorded(
         self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
     ) -> bool:
-        """Wait up to `max_seconds` until `record_approved_deletion` would succeed. Return False if no
-        wait was needed.
+        """Wait up to `max_seconds` until the history webhook will see the cascading deletions.
+
+        Until then, `record_approved_deletion` does not succeed. Return False if no wait was needed.
         """
         if not _is_approved_non_dry_run_deletion(
             approved_request, request
@@ -232,8 +236,10 @@ class HistoryRecorder:
     async def _record_change(
         self, request: Request, *, is_approved: bool = False, reviewers_expect_restore: bool = False
     ) -> str:
-        """Write the history entry. Return why the change was not recorded if the requester should
-        be warned, or "". Raises CannotDecideError.
+        """Write the history entry.
+
+        Return why the change was not recorded if the requester should be warned, or else "". Raises
+        CannotDecideError.
         """
         snapshot = self._state.snapshot()
         if not self._is_recordable(request):
@@ -298,8 +304,9 @@ def _is_person_deleting_the_chart(request: Request, snapshot: Snapshot) -> bool:
 
 
 def _will_cascade_be_recorded(request: Request, change_request_status: JsonObject) -> bool:
-    """Whether the history webhook will see the cascading deletions. The operator only sets the
-    outcome `Approved` once it does.
+    """Whether the history webhook will see the cascading deletions.
+
+    The operator sets the outcome `Approved` only once it does.
     """
     return (
         not has_cascading_deletions(request.kind)
@@ -308,7 +315,10 @@ def _will_cascade_be_recorded(request: Request, change_request_status: JsonObjec
 
 
 def _were_reviewers_told_undo_is_possible(change_request_status: JsonObject) -> bool:
-    """Whether reviewers were told that the objects can be restored. True if the status is unknown."""
+    """Whether reviewers were told that the objects can be restored.
+
+    It is True if the status is unknown.
+    """
     if condition := read_conditions(change_request_status).get(HISTORY_WRITABLE):
         return condition.reason != NEVER_PROMISED
     return not change_request_status or bool(

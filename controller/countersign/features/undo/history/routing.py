@@ -70,8 +70,9 @@ def _matches_static_rule(request: Request) -> bool:
 
 
 def _parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
-    """The change, if environments can protect against it. These are the conditions of
-    policies/webhooks/destructive_requests.py.
+    """Return the change if environments can protect against it, or else None.
+
+    These are the conditions of policies/webhooks/destructive_requests.py.
     """
     if request.operation is Operation.DELETE or _causes_outage(request):
         deletion = parse_deletion(request)

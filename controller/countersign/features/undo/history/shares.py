@@ -1,9 +1,10 @@
-"""First copies, and each agent's share of the history for them (docs/reference/change-history.md, First copies).
+"""Selects the first copies, and measures each agent's share of the history for them.
 
 An entry's header says what the write destroyed of an object that the agent did not create. Of the
-entries with the same agent, object and destroyed part, one is the first copy, and is never evicted.
-An agent whose first copies fill its share may destroy nothing more. The operator adds them up, and
-lists those agents in a ConfigMap that the webhook reads.
+entries with the same agent, object and destroyed part, one is the first copy, and is never evicted
+(docs/reference/change-history.md, First copies). An agent whose first copies fill its share may
+destroy nothing more. The operator adds them up, and lists those agents in a ConfigMap that the
+webhook reads.
 """
 
 from collections import Counter
@@ -21,7 +22,7 @@ SHARES: Final = "shares"
 """The name of the ConfigMap that lists the agents whose share is full."""
 _FULL_KEY: Final = f"{GROUP}/full-shares"
 
-# All first copies together fit into the smallest of the history's parts (eviction.py).
+# All first copies together fit into the smallest of the history's pools (eviction.py).
 _ALL_AGENTS: Final = 1 / 4
 _CACHE_SECONDS: Final = 2.0
 _READ_TIMEOUT: Final = 0.5

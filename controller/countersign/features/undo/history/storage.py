@@ -1,5 +1,6 @@
-"""Builds the ConfigMap and the Secret that store a history entry, and tests with a dry run whether
-they can be written.
+"""Builds the ConfigMap and the Secret that store a history entry.
+
+It also tests with a dry run whether they can be written.
 """
 
 import base64
@@ -22,8 +23,9 @@ from countersign.kube.api import Api, ApiError
 from countersign.kube.document import Json, JsonObject, get_uid
 
 NO_BACKUP_LABELS: Final = {"velero.io/exclude-from-backup": "true"}
-"""Excludes entries from Velero backups. A backup would retain discarded values, and restoring it
-drops the Secrets' ownerReferences.
+"""Excludes entries from Velero backups.
+
+A backup would retain discarded values, and restoring it drops the Secrets' ownerReferences.
 """
 HELM_LABELS: Final = {"owner": "helm"}
 """Controllers that cache all Secrets use this label to skip Helm's large release records."""
@@ -52,8 +54,10 @@ def build_entry_config_map(
 def build_secret_for_entry_body(
     owner_config_map: JsonObject, compressed_body: bytes, labels: Mapping[str, str]
 ) -> Json:
-    """Build the Secret for a sealed body. `owner_config_map` is the entry's stored ConfigMap, so the garbage
-    collector deletes the Secret with it.
+    """Build the Secret for a sealed body.
+
+    `owner_config_map` is the entry's stored ConfigMap. It owns the Secret, so the garbage collector
+    deletes the Secret with it.
     """
     name = owner_config_map["metadata"]["name"]
     reference = {
@@ -87,8 +91,9 @@ def is_too_large_error(error: ApiError) -> bool:
 
 
 def is_permanent_write_error(error: ApiError) -> bool:
-    """Whether etcd is full or the object is too large. Waiting helps with neither, and a deletion
-    may be what frees etcd.
+    """Whether etcd is full or the object is too large.
+
+    Waiting helps with neither, and a deletion may be what frees etcd.
     """
     return is_too_large_error(error) or "database space exceeded" in str(error)
 
@@ -96,8 +101,7 @@ def is_permanent_write_error(error: ApiError) -> bool:
 async def probe_history_store(
     api: Api, history_namespace: str, now: datetime, *, timeout: float = _TIMEOUT_SECONDS
 ) -> ApiError | None:
-    """Dry-run the write of an entry to the namespace `history_namespace`. Return why it failed, if it
-    did.
+    """Write an entry to `history_namespace` in a dry run, and return the error if that fails.
 
     A dry run goes through RBAC, quotas, admission policies and webhooks like a real write.
     """

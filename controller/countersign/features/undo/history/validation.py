@@ -1,8 +1,8 @@
 """Checks history entries before the plugin uses them.
 
-Entries can be forged (docs/reference/change-history.md, Limits), and the plugin puts their contents into URLs, label
-selectors and objects that it writes with a person's permissions. So it accepts only the shapes that
-the webhook writes.
+Entries can be forged (docs/reference/change-history.md, Limits), and the plugin puts their contents
+into URLs, label selectors and objects that it writes with a person's permissions. So it accepts
+only the shapes that the webhook writes.
 """
 
 import re
@@ -13,8 +13,10 @@ from countersign.features.undo.history.fields import is_countersign_metadata_key
 from countersign.kube.document import JsonObject, get_mapping
 
 MALFORMED_DATA_ERRORS: Final = (AttributeError, LookupError, RecursionError, TypeError, ValueError)
-"""What code raises when a value inside an object has an unexpected type. No check rules that out,
-since a custom resource may hold anything. Catch these around the work on one object.
+"""What code raises when a value inside an object has an unexpected type.
+
+No check rules that out, since a custom resource may hold anything. Catch these around the work on
+one object.
 """
 _LABEL: Final = "[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
 _DOMAIN: Final = rf"{_LABEL}(?:\.{_LABEL}){{0,30}}"

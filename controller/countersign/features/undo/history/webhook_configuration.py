@@ -1,8 +1,10 @@
-"""Builds the webhook configuration `countersign-history`, which selects the changes that the API
-server sends to the history (docs/operations/undo.md).
+"""Builds the webhook configuration `countersign-history`.
 
-Ordinary work is allowed while the webhook is down. Only objects that are deleted under an approval
-wait for it, which is the exception to invariant 9.
+It selects the changes that the API server sends to the history (docs/operations/undo.md).
+
+Ordinary work is allowed while the webhook is down. Objects that are deleted under an approval wait
+for it, which is the exception to invariant 9. Two other entries fail closed: the one for the update
+with which `undo` saves an object, and the one for discarding retained data.
 """
 
 from collections.abc import Collection, Sequence
@@ -66,11 +68,12 @@ _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
 _EVICTIONS: Final = ResourceRule("", ["pods/eviction"], ["CREATE"])
-"""Evictions are not recorded, but denied while a change request of the agent is pending
-(features/undo/history/follow_up.py).
+"""Evictions are not recorded, but denied while a change request of the agent is pending.
+
+features/undo/history/follow_up.py denies them.
 """
 _WRITES: Final = ("CREATE", "UPDATE")
-# Seconds. An agent's deletion is denied if its copy is late, so it gets more time than other writes.
+# Seconds. An agent's deletion is denied if its copy is late, so it gets longer than other writes.
 _DELETION_TIMEOUT: Final = 5
 
 
@@ -109,8 +112,9 @@ def build_history_webhook_url_path(snapshot: Snapshot, own_namespace: str) -> st
 def build_history_webhook_configuration(
     cluster_config: ClusterConfig, owner_uid: str, webhooks: Sequence[Json]
 ) -> Json:
-    """Build the history's webhook configuration. It has an owner of its own, so that it is deleted
-    on a rollback to a chart without the history.
+    """Build the history's webhook configuration.
+
+    It has an owner of its own, so that it is deleted on a rollback to a chart without the history.
     """
     made = build_validating_webhook_configuration(cluster_config, webhooks).body
     return {
@@ -135,8 +139,8 @@ def build_history_webhooks(
 ) -> list[Json]:
     """Build the webhook entries that send changes to the history.
 
-    The deletions in `approved_deletions` wait until they are recorded; those in `fail_open_deletions` proceed if
-    recording fails.
+    The deletions in `approved_deletions` wait until they are recorded; those in
+    `fail_open_deletions` proceed if recording fails.
 
     The rules list `api_groups`, since a wildcard would make the API server evaluate our conditions
     for every Lease, Event and access review.
@@ -331,8 +335,10 @@ def _build_approved_deletion_webhooks(
 
 
 def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
-    """Build the webhook entry for discarding retained data. Where people need approval for a
-    deletion, they need the same for discarding its data (decision/coverage.py).
+    """Build the webhook entry for discarding retained data.
+
+    Where people need approval for a deletion, they need the same for discarding its data
+    (decision/coverage.py).
     """
     is_undo_data = join_with_or(
         *(

@@ -1,6 +1,4 @@
-"""Maintains the history's webhook configuration, and tracks which approved deletions that webhook
-already covers.
-"""
+"""Maintains the history's webhook configuration, and tracks which approved deletions it covers."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -87,10 +85,10 @@ class HistoryWebhookReconciler:
         watches.add_listener(_ROOT, self._handle_webhook_configuration_event)
 
     def will_webhook_record_deletion(self, deletion_record_name: str) -> bool:
-        """Whether the API servers now send the history webhook the objects that are deleted under
-        this record.
+        """Whether the API servers now send this record's deletions to the history webhook.
 
-        Raises CannotDecideError if the webhook configuration cannot be written.
+        It is always True if the history is disabled. Raises CannotDecideError if the webhook
+        configuration cannot be written.
         """
         if self._enabled and self._fault and deletion_record_name not in self._covered_since:
             raise CannotDecideError(self._fault)
@@ -116,6 +114,7 @@ class HistoryWebhookReconciler:
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Update the history's webhook configuration for the current agents and approved deletions.
+
         Raises CountersignError.
         """
         self._objects.check()
@@ -213,8 +212,10 @@ class HistoryWebhookReconciler:
     def _classify_approved_deletions(
         self, snapshot: Snapshot, now: datetime
     ) -> tuple[set[str], ApprovedDeletionTargets, ApprovedDeletionTargets]:
-        """Return the records whose deletions may begin, the deletions that must wait for the
-        history, and those that are recorded without waiting.
+        """Sort the approved deletions by how the history webhook must treat them.
+
+        Return the names of the records whose deletions may begin, the deletions that must wait for
+        the history, and those that are recorded without waiting.
         """
         records, waiting, overdue = set[str](), ApprovedDeletionTargets(), ApprovedDeletionTargets()
         by_uid = (
