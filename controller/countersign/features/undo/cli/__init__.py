@@ -1,1 +1,1 @@
-"""The commands `changes`, `undo` and `discard`."""
+"""The commands `changes`, `undo`, `discard` and `unretain`."""

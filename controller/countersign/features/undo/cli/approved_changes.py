@@ -12,8 +12,9 @@ from countersign.kube.document import get_list
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 
 _EXECUTED_WITHIN: Final = timedelta(days=1)
-"""A status does not say when its change was made, so any update this soon after the approval may
-be that change.
+"""Any update this soon after the approval may be the approved change.
+
+A change request's status does not say when its change was made.
 """
 
 

@@ -200,8 +200,10 @@ def _render_change(change: RecordedChange, state: UndoState) -> Json:
 def _summarize_history_time_range(
     eviction_times: JsonObject, changes: Sequence[RecordedChange], history_filter: HistoryFilter
 ) -> Json:
-    """For each agent: the time of its oldest listed change, and of the newest entry that was
-    evicted from each pool.
+    """Returns, for each agent, how far back the history reaches.
+
+    Each agent has the time of its oldest listed change, and for each pool the time of the newest
+    entry that was evicted from it.
     """
     found: Json = {}
     for change in sorted(changes, key=lambda each: each.entry.at):

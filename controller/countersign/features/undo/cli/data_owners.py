@@ -12,7 +12,7 @@ from countersign.kube.document import get_list, get_namespace, get_string, get_u
 
 
 def spare_owners_of_pvcs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """The steps, without the deletions that could delete a PVC."""
+    """Returns the steps, with each deletion that could delete a PVC changed to a skipped step."""
     namespaces = {each.place.namespace for each in steps if each.action is UndoAction.DELETE}
     owners = {each: _find_owners_of_pvcs(cluster, each) for each in namespaces}
     return [
@@ -58,8 +58,9 @@ def _explain_danger_to_pvcs(step: UndoStep, owners: set[str] | None) -> str:
 def _find_owners_of_pvcs(
     cluster: KubectlClient, namespace: str, *, ignored: Collection[str] = ()
 ) -> set[str] | None:
-    """The UIDs of the owners of the namespace's PVCs, and of their owners. "" means all namespaces.
-    None if they cannot be read.
+    """Returns the UIDs of the direct and indirect owners of the PVCs in a namespace.
+
+    A `namespace` of "" means all namespaces. Returns None if the owners cannot be read.
     """
     claims = ObjectLocation("", "v1", CLAIMS, namespace, "")
     uids: set[str] = set()

@@ -1,6 +1,4 @@
-"""`kubectl countersign discard`: deletes the retained data of approved deletions before the
-retention period ends.
-"""
+"""`kubectl countersign discard`: deletes retained data and recorded changes before they expire."""
 
 import shlex
 from collections.abc import Mapping, Sequence
@@ -91,11 +89,13 @@ def discard_command(arguments: Sequence[str]) -> int:
 def discard_retained_data(
     cluster: KubectlClient, terminal: Terminal, name: str = "", *, yes: bool = False
 ) -> int:
-    """Deletes the retained data of the deletion `name`, or of all deletions if no name is given. A
-    namespace's name also selects its history entries. Other deletions in it are only named, since
-    their disks are not what the user has asked for.
+    """Deletes the retained data of the deletion `name`, or of all deletions if `name` is empty.
 
-    Returns once the disks are deleted. Raises CountersignError.
+    A namespace's name also selects its history entries. Other deletions in that namespace are only
+    listed, because the user has not asked to delete their disks. A name that matches no deletion
+    selects recorded changes.
+
+    Returns the exit status once the disks are deleted. Raises CountersignError.
     """
     records = list_deletion_records(cluster)
     retained = list_retained_volumes(cluster)
@@ -278,8 +278,10 @@ def _wait_until_discarded(
     deletion_records: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> None:
-    """Waits until the operator has restored the old reclaim policies, and the storage drivers have
-    deleted the disks. Raises CountersignError.
+    """Waits until the old reclaim policies are restored, and the disks and records are deleted.
+
+    The operator restores the policies, and the storage drivers then delete the disks. Raises
+    CountersignError.
     """
     left: list[str] = []
 

@@ -15,8 +15,9 @@ from countersign.kube.errors import CountersignError
 def list_entries_of_namespace(
     store: HistoryStore, name: str, remaining: Sequence[DeletionRecord]
 ) -> list[HistoryEntry]:
-    """The entries of the namespace `name`, except those that the `remaining` deletions need. Empty
-    if that is also the name of a change or of another cluster-scoped object.
+    """Returns the entries of the namespace `name` that the `remaining` deletions do not need.
+
+    The list is empty if `name` is also the name of a change or of another cluster-scoped object.
     """
     named = store.list_entries(HistoryFilter(names=[name]), include_copies=True)
     if any(each.place.effective_namespace != name for each in named):
@@ -41,8 +42,8 @@ def discard_history_entries(
 ) -> int:
     """Deletes one recorded change, or all recorded changes of one object.
 
-    With `only_secret_values`, only a Secret's old values are deleted, and `changes` still lists the change.
-    Raises CountersignError.
+    With `only_secret_values`, only a Secret's old values are deleted, and `changes` still lists
+    the change. Raises CountersignError.
     """
     store = HistoryStore(cluster)
     entries = [

@@ -1,5 +1,7 @@
-"""What `doctor` checks for `undo`: who can read the history's Secrets, whether the history is
-writable, and whether disks survive a GitOps tool.
+"""The checks that `doctor` runs for `undo`.
+
+They report which agents can read the history's Secrets, whether the history is writable, and
+whether disks survive a deletion by a GitOps tool.
 """
 
 from collections.abc import Iterator, Sequence

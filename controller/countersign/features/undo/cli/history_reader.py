@@ -1,4 +1,4 @@
-"""Reads the change history, and the objects that it refers to, with the caller's own permissions."""
+"""Reads the change history with the caller's own permissions."""
 
 import argparse
 import re
@@ -41,13 +41,12 @@ from countersign.kube.words import format_truncated_list
 LABEL_RUN: Final = f"{GROUP}/undo-run"
 """The label on history entries that `undo` wrote. Its value is the name of that undo run."""
 LABEL_OWN: Final = f"{GROUP}/undo-own"
-"""Marks an undo run that reverted its own user's changes, so that `undo --by` that user does not
-select the run's writes.
+"""Marks the entries of an undo run that reverted its own user's changes.
+
+`undo --by` that user then does not select the run's writes.
 """
 LABEL_FINISHED: Final = f"{GROUP}/undo-finished"
-"""Marks an entry that records no change, but lists the changes that an undo run has finished
-reverting.
-"""
+"""Marks an entry that records no change, but lists the changes that an undo run has reverted."""
 _KIND_SHORT_NAMES: Final = {
     "cm": "configmap",
     "cj": "cronjob",
@@ -77,8 +76,9 @@ class UnknownNameError(CountersignError):
 
 
 class HistoryFilter(NamedTuple):
-    """Selects history entries by the user's arguments. `names` holds names of changes, or
-    NAMESPACE/NAME of objects.
+    """Selects history entries by the user's arguments.
+
+    `names` holds the names of changes or of undo runs, or objects as NAMESPACE/NAME or KIND/NAME.
     """
 
     by: str = ""
@@ -192,8 +192,9 @@ class HistoryStore:
         self._invalid: set[str] = set()
 
     def use_history_left_by_helm_rollback(self, own_namespace: str) -> None:
-        """Points the store at the history that remains after a rollback to an older chart. A
-        deletion record proves that the history existed.
+        """Points the store at the history that remains after a rollback to an older chart.
+
+        The caller has a deletion record, which proves that the history existed.
         """
         self.namespace = get_history_namespace(own_namespace)
         self.own_namespaces = (own_namespace, self.namespace)
@@ -223,8 +224,9 @@ class HistoryStore:
     def load_all_changes_of_same_objects(
         self, history_entries: Sequence[HistoryEntry]
     ) -> list[RecordedChange]:
-        """Loads these changes, marked as selected, together with the other listed entries of the
-        same objects as evidence.
+        """Loads these changes, and the other listed entries of the same objects as evidence.
+
+        Only the changes of `history_entries` are marked as selected.
         """
         names, objects = (
             {each.name for each in history_entries},
@@ -320,8 +322,10 @@ class HistoryStore:
     def select_entries(
         self, history_filter: HistoryFilter, *, include_copies: bool = False
     ) -> list[HistoryEntry]:
-        """Like `list_entries`, but for user input: raises UnknownNameError for a name that matches
-        nothing.
+        """Returns the same entries as `list_entries`, for a filter that the user gave.
+
+        Raises UnknownNameError for a name that matches nothing, and CountersignError if the cluster
+        has no history.
         """
         found = self.list_entries(history_filter, include_copies=include_copies)
         for name in history_filter.names:
@@ -340,8 +344,9 @@ class HistoryStore:
         return found
 
     def load_entry_bodies(self, history_entries: Sequence[HistoryEntry]) -> list[RecordedChange]:
-        """The entries with their bodies. If a body is unavailable, the entry's `lost` field says
-        why.
+        """Returns the entries with their bodies.
+
+        If a body is unavailable, the entry's `lost` field says why.
         """
         sealed = [each.name for each in history_entries if each.sealed]
         why = DISCARDED
@@ -369,7 +374,7 @@ class HistoryStore:
         return RecordedChange(entry._replace(lost="its history entry is not valid"), {})
 
     def read_eviction_times(self) -> JsonObject:
-        """For each pool and agent, the time of the newest entry that was evicted from the history."""
+        """Returns, for each pool and agent, the time of the newest entry that was evicted."""
         reach = get_object_or_empty(self._cluster, f"{self.root}/configmaps/{REACH}")
         try:
             return get_mapping(parse_json(get_string(reach, "data", REACH)))

@@ -40,7 +40,7 @@ PlannedWrite = tuple[UndoStep, str, JsonObject]
 
 
 class UndoJournal:
-    """Writes the history entries of one run of `undo`. They are all labelled with the run's `name`."""
+    """Writes the history entries of one run of `undo`, and labels each with the run's `name`."""
 
     def __init__(self, cluster: KubectlClient, store: HistoryStore) -> None:
         self._cluster, self._store = cluster, store
@@ -65,8 +65,9 @@ class UndoJournal:
         }
 
     def record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
-        """Records what the writes will overwrite. Returns the objects that could not be recorded;
-        `fault` says why.
+        """Records what the writes will overwrite.
+
+        Returns the objects that could not be recorded. `fault` says why.
         """
         if not self._store.is_on:
             return {step.place for step, _, _ in writes}
@@ -106,7 +107,10 @@ class UndoJournal:
         }
 
     def mark_undone(self, steps: Sequence[UndoStep]) -> bool:
-        """Marks the changes that these steps have verified as undone. Returns False if that failed."""
+        """Marks the changes that these steps have verified as undone.
+
+        Returns False if that failed.
+        """
         done = {
             name: left
             for each in steps
@@ -157,8 +161,9 @@ class UndoJournal:
         )
 
     def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
-        """Creates the objects with a single kubectl call, which is much faster. Returns those that
-        exist afterwards, by name.
+        """Creates the objects, and returns those that exist afterwards, by name.
+
+        It makes a single kubectl call to create them, which is much faster than one for each.
         """
         if not documents:
             return {}

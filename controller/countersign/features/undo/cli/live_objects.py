@@ -16,8 +16,10 @@ _NOT_SERVED: Final = "the server could not find the requested resource"
 
 
 class LiveObjects(NamedTuple):
-    """`found` has each object: empty if it does not exist, and None if it cannot be read. `errors`
-    says why, unless the user lacks the permission.
+    """The objects that were read from the cluster, and the errors of the reads that failed.
+
+    `found` has each object: empty if it does not exist, and None if it cannot be read. `errors`
+    says why it cannot be read, unless the user lacks the permission.
     """
 
     found: Mapping[ObjectLocation, JsonObject | None]
@@ -63,8 +65,9 @@ def _list_served_kind(cluster: KubectlClient, path: str, selector: str) -> Itera
 def read_live_objects(
     cluster: KubectlClient, places: Iterable[ObjectLocation]
 ) -> Mapping[ObjectLocation, JsonObject | None]:
-    """Each object: empty if it does not exist, None if the user may not read it. Raises
-    KubectlError.
+    """Returns each object: empty if it does not exist, and None if the user may not read it.
+
+    Raises KubectlError if a read fails for another reason.
     """
     live = try_reading_live_objects(cluster, places)
     for place, error in live.errors.items():

@@ -23,8 +23,9 @@ _MAX_LISTED: Final = 5
 def describe_contents_of_namespace(
     store: HistoryStore, records: Sequence[DeletionRecord], namespace: str
 ) -> str:
-    """What can be undone in the namespace, and how; "" if nothing can. `store` must have listed the
-    namespace's entries.
+    """Describes what can be undone in the namespace and how, or returns "" if nothing can.
+
+    `store` must have listed the namespace's entries.
     """
     changed = {
         each.place.display_name
@@ -47,8 +48,10 @@ def describe_contents_of_namespace(
 def describe_other_deletions(
     cluster: KubectlClient, store: HistoryStore, record: DeletionRecord
 ) -> str:
-    """What else the requester of an approved deletion has deleted in that object's namespace, and is
-    still missing; "" if nothing is. Raises KubectlError.
+    """Describes what else the requester of an approved deletion has deleted in that namespace.
+
+    It names only the objects that are still missing, and returns "" if there are none. Raises
+    KubectlError.
     """
     namespace = get_string(record.target, "namespace")
     if not (namespace and record.approved_deletion):

@@ -1,7 +1,8 @@
 """Finds the steps of an undo that could give somebody more permissions.
 
-History entries can be forged (docs/reference/change-history.md, Limits), and `undo` writes with a person's
-permissions. So the check looks only at what would be written, and never at whom an entry names.
+History entries can be forged (docs/reference/change-history.md, Limits), and `undo` writes with a
+person's permissions. So the check looks only at what would be written, and never at whom an entry
+names.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -55,7 +56,7 @@ def find_privileged_steps(
     deletions: Sequence[DeletionRecord],
     own_namespaces: Collection[str],
 ) -> dict[ObjectLocation, str]:
-    """Why each of the privileged objects is so. Raises CountersignError.
+    """Returns the privileged objects, each with the reason. Raises CountersignError.
 
     An object needs no check if the operator has seen its contents: it is then in a deletion record,
     or in that record's inventory.
@@ -139,8 +140,9 @@ def _build_admission_request(step: UndoStep) -> Request:
 
 
 class _AgentRuleChecker:
-    """Evaluates the agent rules on the client. It reads RBAC and our custom resources once, and
-    only if a rule needs them.
+    """Evaluates the agent rules on the client.
+
+    It reads RBAC, the namespaces and our custom resources once, and only if a rule needs them.
     """
 
     def __init__(self, cluster: KubectlClient) -> None:

@@ -1,5 +1,6 @@
-"""Selects the released volumes that `undo` or `discard` is asked for, among those that
-`retainVolumes: Always` retains. Each has a record of its own.
+"""Selects the released volumes that the user names in `undo` or `discard`.
+
+These are the volumes that `retainVolumes: Always` retains. Each has a record of its own.
 
 Several disks can have had one PVC name, when a GitOps tool has recreated the PVC and deleted it
 again. The newest may then be the tool's empty one, so the user chooses.
@@ -49,8 +50,9 @@ class Disk(NamedTuple):
 
 
 def find_released_records(records: Sequence[DeletionRecord], name: str) -> list[DeletionRecord]:
-    """The records of released volumes that a name selects: that of a record, a PVC, a namespace or
-    a volume.
+    """Returns the records of released volumes that a name selects.
+
+    The name is that of a record, a PVC, a namespace or a volume.
     """
     released = [each for each in records if each.is_for_released_volume]
     found = [each for each in released if name in (each.name, each.display_name, *each.namespaces)]

@@ -24,8 +24,10 @@ def report_undo_result(
     *,
     lost_data: Sequence[str] = (),
 ) -> int:
-    """Marks the verified changes as undone, and prints the totals. Returns the exit status, which
-    is about the objects. `lost_data` describes the data that did not return with them.
+    """Marks the verified changes as undone, prints the totals, and returns the exit status.
+
+    `lost_data` describes the data that was not restored with its objects. It does not affect the
+    exit status, which is only about the objects.
     """
     if not run.journal.mark_undone(
         [each for each in rechecked_steps if each.place not in failed_objects]

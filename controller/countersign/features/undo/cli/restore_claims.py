@@ -1,5 +1,6 @@
-"""Rebinds restored PVCs to their old PersistentVolumes, and finds the workloads that must wait for
-that.
+"""Rebinds restored PVCs to their old PersistentVolumes.
+
+It also finds the workloads that must wait until their PVCs are bound.
 """
 
 import json
@@ -178,8 +179,9 @@ def restore_pvcs(
 def annotate_restore_namespaces(
     cluster: KubectlClient, record: DeletionRecord, namespaces: Mapping[str, str]
 ) -> None:
-    """Annotates the deletion record, to tell the operator into which namespaces the data is
-    restored.
+    """Annotates the deletion record with the namespaces into which the data is restored.
+
+    The operator frees the volumes only for these namespaces.
     """
     uids = [namespaces[name] for name in record.namespaces if name in namespaces] or [
         get_string(record.target, "uid")
@@ -268,9 +270,7 @@ def _is_retained_in_advance(cluster: KubectlClient, volume_name: str) -> bool:
 
 
 def uses_pvc(document: JsonObject, pvc_name: str) -> bool:
-    """Whether an object would mount the PVC `NAMESPACE/NAME`, or create an empty one with that
-    name.
-    """
+    """Whether an object would mount the PVC `NAMESPACE/NAME`, or create it as an empty one."""
     namespace, _, name = pvc_name.partition("/")
     if namespace != get_namespace(document):
         return False
@@ -300,8 +300,9 @@ def find_deleted_pvcs_needed_by_steps(
     volumes: Mapping[str, JsonObject],
     steps: Sequence[UndoStep],
 ) -> list[RecordedChange]:
-    """The deleted PVCs that the steps need but do not restore. Each comes from the newest record
-    that retains its volume.
+    """Returns the deleted PVCs that the steps need but do not restore.
+
+    Each comes from the newest record that retains its volume.
     """
     found: dict[ObjectLocation, RecordedChange] = {}
     own, coming = (

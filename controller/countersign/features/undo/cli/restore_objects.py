@@ -92,10 +92,10 @@ def _get_dependency_sort_key(step: UndoStep) -> int:
 
 
 class ObjectRestorer:
-    """Writes the steps of an undo to the cluster. `failed` collects the objects that could not be
-    restored.
+    """Writes the steps of an undo to the cluster.
 
-    `replace` allows it to delete an object that it cannot update.
+    `failed` collects the objects that could not be restored. `replace` allows it to delete an
+    object that it cannot update.
     """
 
     def __init__(
@@ -133,8 +133,9 @@ class ObjectRestorer:
                     )
 
     def _back_up_live_objects(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
-        """Records in the history what the steps will overwrite or delete. Returns the steps that
-        may proceed.
+        """Records in the history what the steps will overwrite or delete.
+
+        Returns the steps that may proceed.
         """
         unsaved = self._journal.record_writes(
             [write for each in steps if (write := _build_planned_overwrite(each))]
@@ -155,7 +156,7 @@ class ObjectRestorer:
         return [each for each in steps if each.place not in self.failed]
 
     def finalize_restored_objects(self) -> None:
-        """Restores the objects' ownerReferences and field managers."""
+        """Records the created objects in the history, and restores owners and field managers."""
         self._journal.record_writes(
             [
                 (step._replace(live={}), CREATE, written)
@@ -234,8 +235,9 @@ class ObjectRestorer:
                 self.report_restore_failure(step.place, str(error))
 
     def _replan_step_after_write_conflict(self, step: UndoStep, attempts: int) -> None:
-        """Somebody else changed the object first. Plans the step again, and writes only if its
-        action is still the same.
+        """Plans a step again after somebody else has changed its object first.
+
+        It writes only if the new action is the same as before, or is REPLACE.
         """
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
@@ -254,7 +256,10 @@ class ObjectRestorer:
                 self._apply_step(each, attempts)
 
     def _put_object(self, step: UndoStep) -> JsonObject:
-        """Fails with a conflict unless the object still has the resourceVersion that was backed up."""
+        """Updates the object, provided that it still has the resourceVersion that was backed up.
+
+        Otherwise the update fails with a conflict.
+        """
         answer: JsonObject = self._cluster.send_raw_request(
             "replace", step.place.api_path + _FIELD_MANAGER_QUERY, _build_updated_object(step)
         )
@@ -342,8 +347,9 @@ class ObjectRestorer:
             return written_object
 
         def merge_old_status(live_object: Json) -> Json:
-            """Keeps the conditions that the object's controller has written in the meantime,
-            because they are newer.
+            """Sets the old status, but keeps any conditions that the live object has.
+
+            The object's controller has written them in the meantime, so they are newer.
             """
             newer = get_list(live_object, "status", "conditions")
             return {**live_object, "status": {**status, **({"conditions": newer} if newer else {})}}
@@ -383,8 +389,9 @@ class ObjectRestorer:
     def _restore_owners_and_field_managers(
         self, step: UndoStep, written_object: JsonObject
     ) -> None:
-        """Restores the old field managers, because the next server-side apply, such as Helm's,
-        would otherwise conflict with ours.
+        """Restores the object's old field managers, and any ownerReferences that it still lacks.
+
+        Otherwise the next server-side apply, such as Helm's, would conflict with our field manager.
         """
 
         def set_old_field_managers(live_object: Json) -> Json:
@@ -442,8 +449,10 @@ class ObjectRestorer:
         mutate: Callable[[Json], JsonObject],
         subresource: str = "",
     ) -> JsonObject:
-        """Controllers write concurrently, so after a conflict this reads their version and applies
-        the change to it.
+        """Updates the object with the result of `mutate`, and tries again after a conflict.
+
+        Controllers write concurrently, so each new attempt reads their version and applies the
+        change to it.
         """
         for _ in range(_MAX_ATTEMPTS):
             try:
@@ -483,7 +492,10 @@ def _build_planned_overwrite(step: UndoStep) -> "PlannedWrite | None":
 
 
 def _build_replacement_object(step: UndoStep, live_object: Json) -> Json:
-    """The object's old contents, combined with the live object's metadata."""
+    """Returns the old contents, labels and annotations, with the live object's other metadata.
+
+    Countersign's own labels and annotations keep their live values.
+    """
     made = build_restore_manifest(step.place, step.wanted)
     for member in ("labels", "annotations"):
         ours = {

@@ -56,8 +56,10 @@ def select_disks_to_restore(
     *,
     may_ask: bool,
 ) -> list[Disk]:
-    """One disk for each PVC that the name selects. Empty if the name means something else, such as
-    an approved deletion. Raises CountersignError.
+    """Returns one disk for each PVC that the name selects.
+
+    The list is empty if the name means something else, such as an approved deletion. Raises
+    CountersignError.
     """
     if not any(each.is_for_released_volume for each in records):
         return []
@@ -124,8 +126,9 @@ def restore_disks(
     options: UndoOptions,
     now: datetime,
 ) -> int:
-    """Bind the disks to PVCs with their old names. Returns the exit status. Raises
-    CountersignError.
+    """Binds the disks to PVCs with their old names, and returns the exit status.
+
+    Raises CountersignError.
     """
     disks = _leave_out_excepted(disks, options.without)
     for disk in disks:

@@ -1,5 +1,6 @@
-"""Finds the data of approved deletions that the operator still retains.
+"""Finds the data of deletions that the operator still retains.
 
+A deletion was approved, was own work, or released a volume that `retainVolumes: Always` retains.
 Each deletion has a record: a ConfigMap in Countersign's own namespace.
 
 Agents may not write in this namespace. Otherwise an agent could change a record, and `undo` would
@@ -65,8 +66,9 @@ from countersign.presentation.titles import format_target
 _POLL_SECONDS: Final = 0.5
 _POLLS_BEFORE_MESSAGE: Final = 4
 _MAX_POLLS: Final = 240
-"""The number of polls, `_POLL_SECONDS` apart, after which the command fails. After
-`_POLLS_BEFORE_MESSAGE` polls it prints what it is waiting for.
+"""The number of polls, `_POLL_SECONDS` apart, after which the command fails.
+
+After `_POLLS_BEFORE_MESSAGE` polls it prints what it is waiting for.
 """
 
 # kubectl sends one request per name, and only five per second. For more names than this, listing
@@ -79,11 +81,13 @@ class DeletionRecord(NamedTuple):
     own_namespace: str
     annotations: JsonObject
     details: JsonObject
-    """The ConfigMap's `data.record`: target, requester, signers, approved, until, volumes and
-    notCopied.
+    """The ConfigMap's `data.record`.
+
+    Every record has target, requester, signers, approved, until and volumes. An approved deletion
+    also has request, history and notCopied; own work has owners; a released volume has namespace.
     """
     packed_manifests: str
-    """The deleted objects' manifests, gzipped and base64-encoded."""
+    """The deleted PVCs' manifests, gzipped and base64-encoded. See `unpack_saved_pvcs`."""
     inventory: str = ""
     """See features/undo/history/inventory.py."""
     lost: Sequence[str] = ()
@@ -111,7 +115,10 @@ class DeletionRecord(NamedTuple):
 
     @property
     def is_for_released_volume(self) -> bool:
-        """Whether `retainVolumes: Always` retains its one volume, whose deletion nobody approved."""
+        """Whether `retainVolumes: Always` retains the record's one volume.
+
+        Nobody approved the deletion of that volume's PVC.
+        """
         return self.name.startswith(RELEASED_PREFIX)
 
     @property
@@ -210,10 +217,10 @@ class DeletionRecord(NamedTuple):
 
 @contextmanager
 def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[None]:
-    """Rewrites permission errors: a person is told which permission is missing, and an agent is
-    told whom to ask.
+    """Rewrites permission errors so that they say what to do next.
 
-    `command` is the command that somebody else can run instead.
+    A person is told which permission is missing, and an agent is told whom to ask. `command` is the
+    command that somebody else can run instead.
 
     Raises CountersignError.
     """
@@ -439,7 +446,10 @@ def is_terminating(document: JsonObject) -> bool:
 def get_existing_objects(
     cluster: KubectlClient, resource: str, names: Iterable[str], namespace: str = ""
 ) -> Sequence[JsonObject]:
-    """Gets the named objects, and omits those that do not exist. Raises KubectlError."""
+    """Gets the named objects, and omits those that do not exist.
+
+    Custom resources that the user may not read are omitted too. Raises KubectlError.
+    """
     names = dict.fromkeys(names)
     if not names:  # Without names, kubectl would list all objects
         return ()
@@ -499,8 +509,9 @@ def annotate_deletion_record(
 def wait_until(
     terminal: Terminal, is_done: Callable[[], bool], description: str, timeout_advice: str
 ) -> None:
-    """Polls until `is_done` returns true, and prints a message if that takes long. Raises
-    CountersignError after two minutes.
+    """Polls until `is_done` returns true, and prints a message if that takes long.
+
+    Raises CountersignError after two minutes.
     """
     for attempt in range(_MAX_POLLS):
         if is_done():
@@ -514,7 +525,11 @@ def wait_until(
 
 
 def prompt_user(terminal: Terminal, question: str, non_interactive_flag: str) -> str:
-    """`non_interactive_flag` is the flag that scripts pass instead of answering. Raises NoTerminalError."""
+    """Asks the user a question, and returns the answer.
+
+    `non_interactive_flag` is the flag that scripts pass instead of answering. Raises
+    NoTerminalError.
+    """
     try:
         return terminal.prompt(question)
     except NoTerminalError as error:

@@ -1,5 +1,7 @@
-"""Runs an undo in order: it revokes the old approvals, then restores namespaces, PVCs with their
-old volumes, and all other objects.
+"""Runs the stages of an undo in order.
+
+It restores the namespaces, revokes the old approvals, restores the PVCs with their old volumes, and
+then restores all other objects.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -137,8 +139,9 @@ def wait_until_deleted(
 
 
 def _check_no_pod_uses_pvcs(cluster: KubectlClient, pvcs: Iterable[ObjectLocation]) -> None:
-    """Raises CountersignError if a pod blocks the deletion of a PVC, because waiting would not
-    help.
+    """Raises CountersignError if a pod blocks the deletion of a PVC.
+
+    Waiting for that deletion would not help.
     """
     for claim in pvcs:
         for pod in list_all_pages(cluster, claim._replace(resource="pods").collection_path):
@@ -184,8 +187,9 @@ def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
 
 
 class UndoRun:
-    """Plans, executes and verifies one undo. It is given all deletion records, newest first. The
-    methods raise CountersignError.
+    """Plans, executes and verifies one undo.
+
+    `deletion_records` are all deletion records, newest first. The methods raise CountersignError.
     """
 
     def __init__(
@@ -242,8 +246,9 @@ class UndoRun:
     def execute_steps(
         self, steps: Sequence[UndoStep], approved_deletions: Sequence[DeletionRecord]
     ) -> set[ObjectLocation]:
-        """`approved_deletions` are undone as a whole. Returns the objects that could not be
-        restored.
+        """Executes the steps, and returns the objects that could not be restored.
+
+        `approved_deletions` are undone as a whole.
         """
         cluster, terminal = self._cluster, self._terminal
         steps = self._wait_for_terminating_objects(steps)
@@ -367,8 +372,9 @@ class UndoRun:
         return restorer.failed
 
     def _wait_for_terminating_objects(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
-        """Waits until the terminating objects are gone, so that their names are free. Returns the
-        updated steps, which skip the objects that stay.
+        """Waits until the terminating objects are gone, so that their names are free.
+
+        Returns the updated steps, which skip the objects that are still terminating.
         """
         ending = {each.place for each in steps if each.action is UndoAction.RESTORE and each.live}
         stuck = set(ending)
@@ -401,8 +407,10 @@ class UndoRun:
         steps: Sequence[UndoStep],
         approved_deletions: Sequence[DeletionRecord],
     ) -> dict[str, str]:
-        """Creates the missing namespaces into which something is restored. Returns the UIDs of all
-        of them by name, with "" for one that could not be created.
+        """Creates the missing namespaces into which something is restored.
+
+        Returns the UIDs of the existing and the created namespaces by name, with "" for one that
+        could not be created.
         """
         found = self._read_namespaces(steps, approved_deletions)
         own = {each.place: each for each in steps if each.action in _COMING}
@@ -421,9 +429,10 @@ class UndoRun:
     def _confirm_recreated_namespaces(
         self, steps: Sequence[UndoStep], approved_deletions: Sequence[DeletionRecord]
     ) -> list[UndoStep]:
-        """Asks before restoring data into a namespace that has been created since. If the user
-        declines, the steps that concern the old namespace are skipped. An approved deletion is
-        restored as a whole, so it raises CountersignError instead.
+        """Asks before restoring data into a namespace that was created again after its deletion.
+
+        If the user declines, the steps that concern the old namespace are skipped. An approved
+        deletion is restored as a whole, so for its namespaces this raises CountersignError instead.
         """
         if self._wishes.into_existing or self._wishes.replace:
             return list(steps)
@@ -448,15 +457,16 @@ class UndoRun:
     def _find_objects_older_than(
         self, namespace: JsonObject, steps: Sequence[UndoStep]
     ) -> set[ObjectLocation]:
-        """The objects of an earlier namespace of this name, unless an undo into the new one has
-        already begun.
+        """Returns the objects that belonged to an earlier namespace of this name.
+
+        The set is empty if an undo into the new namespace has already begun.
         """
         uid = get_uid(namespace)
         if any(uid in each.restore_namespace_uids for each in self._deletion_records):
             return set()
         created = parse_time(get_string(namespace, "metadata", "creationTimestamp"))
-        # An object saved in a deletion record has no namespace UID, so use the UID of the deleted
-        # namespace that the record names.
+        # An object saved in the record of an approved deletion has no namespace UID, so use the UID
+        # of the deleted namespace that the record names.
         targets = {
             each.name: get_string(each.target, "uid")
             for each in self._deletion_records

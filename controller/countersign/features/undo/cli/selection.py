@@ -1,5 +1,6 @@
-"""Selects the recorded changes that an `undo` command refers to, and finds those that are missing
-from the history.
+"""Selects the recorded changes that an `undo` command refers to.
+
+It also finds the deleted objects that are missing from the history.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -87,7 +88,10 @@ def find_deleted_objects_not_in_history(
     approved_deletions: Sequence[DeletionRecord],
     changes: Sequence[RecordedChange],
 ) -> list[UndoStep]:
-    """The objects that approved deletions covered, and that are gone without a history entry."""
+    """Returns steps for the objects that approved deletions covered, but that the history lacks.
+
+    Only objects that are gone, or that cannot be read, get a step.
+    """
     from countersign.features.undo.history.inventory import (  # noqa: PLC0415  # Imported lazily for a fast start
         find_objects_missing_from_history,
         parse_inventory,
@@ -162,8 +166,10 @@ def expand_to_whole_helm_upgrades(
     steps: Sequence[UndoStep],
     plan_steps: Callable[[Sequence[RecordedChange]], list[UndoStep]],
 ) -> list[UndoStep]:
-    """Widens a selection that covers only part of a Helm upgrade to the whole upgrade, also beyond
-    `--since` and `-n`. Otherwise Helm's release records and the objects would disagree.
+    """Widens a selection that covers only part of a Helm upgrade to the whole upgrade.
+
+    It also adds changes that `--since` and `-n` exclude. Otherwise Helm's release records and the
+    objects would disagree.
     """
     selected: dict[str, set[str]] = {}
     times = []

@@ -1,6 +1,4 @@
-"""`kubectl countersign undo`: reverts agents' changes, and restores objects that were deleted with
-approval.
-"""
+"""`kubectl countersign undo`: reverts agents' changes, and undoes approved deletions."""
 
 import shlex
 from collections.abc import Mapping, Sequence
@@ -224,8 +222,9 @@ def undo_changes(
 
 
 class _Undo:
-    """Finds the changes, plans their steps, asks, and then executes the steps. `records` are all
-    deletion records, newest first. The methods raise CountersignError.
+    """Finds the changes, plans their steps, asks the user, and then executes the steps.
+
+    `records` are all deletion records, newest first. The methods raise CountersignError.
     """
 
     def __init__(
@@ -336,8 +335,9 @@ class _Undo:
         changes: Sequence[RecordedChange],
         deletions: Sequence[DeletionRecord],
     ) -> list[UndoStep]:
-        """Adds the objects that the history lacks and the PVCs that the steps need, and leaves out
-        what `--except` names.
+        """Adds the objects that the history lacks, and the PVCs that the steps need.
+
+        It then leaves out the objects that `--except` names.
         """
         steps = [*planned, *find_deleted_objects_not_in_history(self._cluster, deletions, changes)]
         claims = find_deleted_pvcs_needed_by_steps(self._records, self._volumes, steps)
@@ -374,8 +374,10 @@ class _Undo:
     def _confirm_privileged_steps(
         self, steps: Sequence[UndoStep], deletions: Sequence[DeletionRecord]
     ) -> Sequence[UndoStep]:
-        """Asks before the steps that could give somebody more permissions. Unless the user agrees,
-        they are skipped, so that a forged entry does not stop the other steps.
+        """Asks before the steps that could give somebody more permissions.
+
+        Unless the user agrees, these steps are skipped, so that a forged entry does not stop the
+        other steps. Raises CountersignError if nothing is then left to write.
         """
         from countersign.features.undo.cli.privilege_check import find_privileged_steps  # noqa: PLC0415  # Imported lazily: it is slow to load
 

@@ -1,7 +1,7 @@
-"""`kubectl countersign unretain`: gives bound volumes the reclaim policy back that they had before
-`retainVolumes: Always`.
+"""`kubectl countersign unretain`: restores the original reclaim policy of bound volumes.
 
-It writes with the user's own credentials, so it also works after an uninstallation or a rollback.
+That is the policy that they had before `retainVolumes: Always`. The command writes with the user's
+own credentials, so it also works after an uninstallation or a rollback.
 """
 
 import json

@@ -1,5 +1,6 @@
-"""Retains the bound volumes of environments with `retainVolumes: Always`, before anybody deletes
-their PVCs (docs/operations/undo.md, Retain volumes always).
+"""Retains the bound volumes of environments with `retainVolumes: Always`.
+
+It does so before anybody deletes their PVCs (docs/operations/undo.md, Retain volumes always).
 
 Everything that must outlive Countersign is in the volume's annotation (api/advance_retention.py).
 The reclaim policy Retain does the rest, so neither the webhook nor the operator has to run while a
@@ -8,8 +9,8 @@ PVC is deleted.
 An approval or own work may retain the same volume. Their records then list it, but the annotation
 stays this one. The volume gets its policy back once its deadline has passed and no record lists it.
 
-Each write has the volume's resourceVersion as a precondition. If Kubernetes binds or releases the
-volume meanwhile, the write fails, and the next pass plans again.
+Each write to a volume has its resourceVersion as a precondition. If Kubernetes binds or releases
+the volume meanwhile, the write fails, and the next pass plans again.
 """
 
 import logging
@@ -81,8 +82,9 @@ class AdvanceRetentionReconciler:
     def _plan_writes(
         self, snapshot: Snapshot, retaining: EnvironmentIndex, now: datetime
     ) -> tuple[list[_Write], list[tuple[Volume, list[ProtectedEnvironment]]]]:
-        """The writes, the most urgent first, and the volumes that environments want retained, but
-        that are not.
+        """Returns the writes, the most urgent first, and the volumes that are not retained yet.
+
+        Each of these volumes comes with the environments that ask to retain it.
         """
         find_environments = cache(partial(_find_covering_environments, snapshot, retaining))
         records = _group_records_by_volume(self._store.records)
@@ -124,7 +126,10 @@ class AdvanceRetentionReconciler:
         records: Sequence[RetentionRecord],
         now: datetime,
     ) -> _Write | None:
-        """The write for a bound volume that is retained, or that no environment retains any more."""
+        """Plans the write for a bound volume that is retained, or whose retention is ending.
+
+        Its retention is ending when no environment asks to retain it any more.
+        """
         if volume.policy != RETAIN or (_is_due(wanted, now) and not records):
             return _Write(volume, partial(self._store.end_advance_retention, volume))
         if wanted != volume.advance:

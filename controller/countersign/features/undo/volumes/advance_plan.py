@@ -1,5 +1,7 @@
-"""The rules of `retainVolumes: Always`, as pure functions: which volumes are retained in advance,
-and what their annotation must say (docs/reference/decision-rules.md, Retention of deleted data).
+"""The rules of `retainVolumes: Always`, as pure functions.
+
+They decide which volumes are retained in advance, and what their annotation must say
+(docs/reference/decision-rules.md, Retention of deleted data).
 
 A volume is in one of three states. Only the last two have a deadline:
 
@@ -7,7 +9,7 @@ A volume is in one of three states. Only the last two have a deadline:
 - `ended`: still bound, but no environment asks for it any more;
 - `released`: its PVC is gone.
 
-No change to an environment moves a deadline forward, because the commit that deletes a namespace
+No change to an environment makes a deadline earlier, because the commit that deletes a namespace
 may also change or delete its environment.
 """
 
@@ -83,7 +85,10 @@ def plan_bound_volume(
 def plan_released_volume(
     volume: Volume, retention: AdvanceRetention, period: timedelta, now: datetime
 ) -> AdvanceRetention:
-    """The annotation of a retained volume whose PVC is gone. The time counts from the first call."""
+    """Returns the annotation of a retained volume whose PVC is gone.
+
+    The retention period begins with the first call for that PVC.
+    """
     is_same_claim = volume.claim_uid in ("", retention.uid)
     if retention.released and is_same_claim:
         return retention

@@ -1,5 +1,7 @@
-"""Reports on `retainVolumes: Always`: whether each environment's volumes are retained, and how many
-released disks that leaves to pay for.
+"""Reports on `retainVolumes: Always`, in conditions and metrics.
+
+They say whether each environment's volumes are retained, and how many released disks are retained
+and therefore still cost money.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -34,8 +36,10 @@ class AdvanceRetentionReporter:
         volumes: Mapping[str, Volume],
         unretained: Mapping[str, Mapping[str, str]],
     ) -> None:
-        """`unretained` says, by environment and volume, why a volume is not retained, or "" if its
-        turn has not come yet. Raises ApiError.
+        """Sets the metrics, and writes the conditions of each environment.
+
+        `unretained` says, by environment and volume, why a volume is not retained. The reason is ""
+        if the operator has yet to try. Raises ApiError.
         """
         # A volume whose own policy is Retain would stay without us.
         released = [

@@ -1,5 +1,6 @@
-"""Lists the objects that an approved deletion will delete, and afterwards reports those that the
-history did not record.
+"""Lists the objects that an approved deletion will delete.
+
+After the deletion, it reports those that the history did not record.
 """
 
 import logging
@@ -42,7 +43,9 @@ _INVENTORY_KINDS: Final = (
     ("", "services"),
     ("", "configmaps"),
 )
-"""The kinds that the operator may list. Never Secrets, since listing them returns their contents.
+"""The kinds that the operator may list.
+
+They never include Secrets, since listing them returns their contents.
 """
 # The size limit of the list of objects in a deletion record. The record is one ConfigMap, which
 # also holds the PVC manifests.
@@ -60,8 +63,10 @@ _UNKNOWN_LOSSES_MESSAGE: Final = "perhaps Secrets and other objects, since the h
 async def list_objects_deleted_with_target(
     api: Api, live_reader: LiveReader, target: Target
 ) -> list[InventoryItem]:
-    """List the target and the objects in it. PVCs are left out, since the deletion record has
-    copies of them. Raises ApiError.
+    """Lists the target and, for a namespace, its objects of the kinds in `_INVENTORY_KINDS`.
+
+    Secrets are left out. So are PVCs, since the deletion record has copies of them. Raises
+    ApiError.
     """
     place = ObjectLocation(
         target.group, target.version, target.resource, target.namespace, target.name
@@ -97,8 +102,10 @@ async def list_objects_deleted_with_target(
 
 
 class LossReportReconciler:
-    """After an approved namespace deletion has finished, reports the objects that the history did
-    not record: in the deletion record, and in the change request's status.
+    """Reports the objects of an approved namespace deletion that the history did not record.
+
+    It does so after the deletion has finished, in the deletion record and in the change request's
+    status.
 
     `entries` returns the history entries of a namespace. `failed_at` returns when a dry-run write
     to the history last failed.
@@ -120,8 +127,9 @@ class LossReportReconciler:
         self._failed_at = failed_at
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Report the unrecorded objects of each namespace whose deletion has finished. Raises
-        CountersignError.
+        """Reports the unrecorded objects of each namespace whose deletion has finished.
+
+        Raises CountersignError.
         """
         self._objects.check()
         for record in list(filter(_needs_check_for_lost_objects, self._objects.records.values())):

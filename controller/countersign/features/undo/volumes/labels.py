@@ -1,5 +1,6 @@
-"""Caches the labels of all namespaces and PVCs, so that they can be saved on a volume before
-anybody deletes them.
+"""Caches the labels of all namespaces and PVCs.
+
+The operator saves them on a volume before anybody deletes its namespace or its PVC.
 """
 
 from collections.abc import Callable

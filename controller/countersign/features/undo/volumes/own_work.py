@@ -1,8 +1,7 @@
-"""Retains the volumes that their creator may delete without approval, as own work
-(docs/reference/change-history.md, Retained volumes).
+"""Retains the volumes that their creator may delete without approval, as own work.
 
 Such a deletion is allowed at once, and the disk is gone seconds later. So the operator retains the
-volume from the moment that it is bound.
+volume from the moment that it is bound (docs/reference/change-history.md, Retained volumes).
 """
 
 from collections import defaultdict
@@ -28,7 +27,7 @@ from countersign.kube.times import render_time
 # the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
 # limit the number of disks
 _MAX_DISKS_PER_CREATOR: Final = 50
-# The time limit for one call, so that the other reconcilers get their turn.
+# The time limit for one call in seconds, so that the other reconcilers get their turn.
 _TIME_BUDGET: Final = 1.0
 _TIMEOUT_SECONDS: Final = 5.0
 

@@ -1,9 +1,8 @@
-"""Retains the data of approved deletions, so that people can undo them
-(docs/reference/decision-rules.md, Retention of deleted data).
+"""Retains the data of approved deletions, so that people can undo them.
 
-Before a deletion counts as approved, the operator sets its volumes to Retain, writes a deletion
-record, and extends the history webhook to cover the deletion. Only then does the admission webhook
-allow the deletion.
+Before a deletion counts as approved, the operator writes a deletion record, sets its volumes to
+Retain, and extends the history webhook to cover the deletion. Only then does the admission webhook
+allow the deletion (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -56,8 +55,7 @@ class HistoryHooks:
     secrets: bool
     """Whether the history records the contents of Secrets."""
     covers_deletion: Callable[[str], bool]
-    """Whether the history webhook will see every object that is deleted under this change request.
-    """
+    """Whether the history webhook will see every object deleted under this change request."""
     erase: Callable[[RetentionRecord], Awaitable[None]]
     """Deletes the history entries that belong to a deletion record."""
     get_write_error: Callable[[], Awaitable[str]]
@@ -91,8 +89,9 @@ class RetentionReconciler:
     async def plan_data_retention(
         self, change_request: ChangeRequest, snapshot: Snapshot, losses: LossList
     ) -> Retention:
-        """What would be retained and what would be lost, assuming that the history can be written.
-        Raises CountersignError.
+        """Returns what the deletion would retain, and what would be permanently lost.
+
+        It assumes that the history can be written. Raises CountersignError.
         """
         self._objects.check()
         span, target = get_retention_period(change_request, snapshot), change_request.target
@@ -142,9 +141,7 @@ class RetentionReconciler:
         *,
         is_history_writable: bool,
     ) -> Retention:
-        """Update the retention so that it promises to restore objects only while the history can be
-        written.
-        """
+        """Returns a retention that promises to restore objects only if the history is writable."""
         warning = describe_loss_if_history_unwritable(change_request.target)
         lost = tuple(each for each in retention.lost if each != warning)
         if not is_history_writable:
@@ -171,14 +168,18 @@ class RetentionReconciler:
         )
 
     def _accounts_for_all_cascaded_objects(self, target: Target) -> bool:
-        """Whether `describe_objects_saved_in_history` or `describe_unrestorable_objects` accounts for all that the target takes along."""
+        """Whether the descriptions for reviewers cover all that is deleted with the target.
+
+        They come from `describe_objects_saved_in_history` and `describe_unrestorable_objects`.
+        """
         return target.kind == NAMESPACES or (
             bool(self._describe_recorded_objects(target)) and has_cascading_deletions(target.kind)
         )
 
     def is_ready_for_deletion(self, change_request: ChangeRequest, snapshot: Snapshot) -> bool:
-        """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned. Raises
-        CannotDecideError.
+        """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned.
+
+        Raises CannotDecideError.
         """
         if not self.should_history_record_deletion(change_request, snapshot):
             return True
@@ -266,8 +267,9 @@ class RetentionReconciler:
         )
 
     def is_data_retained(self, change_request: ChangeRequest) -> bool:
-        """Whether a deletion's data is retained now: there is a deletion record, and all its
-        volumes are on Retain. Raises CannotDecideError.
+        """Whether a deletion's data is retained now.
+
+        That requires a deletion record whose volumes are all on Retain. Raises CannotDecideError.
         """
         self._objects.check()
         record = self._objects.records.get(change_request.meta.name)

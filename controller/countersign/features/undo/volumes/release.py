@@ -1,7 +1,7 @@
-"""Frees retained volumes for an undo, or restores their reclaim policy when the retention ends,
-which usually deletes them.
+"""Frees retained volumes for an undo, or restores their reclaim policy when the retention ends.
 
-It works from the deletion record and the retention annotation on each volume.
+Restoring the policy usually deletes the volume. This module works from the deletion record and the
+retention annotation on each volume.
 """
 
 import logging
@@ -58,13 +58,13 @@ class VolumeReleaseReconciler:
         self._statuses = statuses
         self._objects = objects
         self._discarded: dict[str, datetime] = {}
-        self._ended_unexecuted_at: dict[
-            str, datetime
-        ] = {}  # for each change request that ended without a deletion: when it ended
+        # By change request: when the operator first saw that it was rejected or had expired.
+        self._ended_unexecuted_at: dict[str, datetime] = {}
 
     def was_record_recently_discarded(self, deletion_record_name: str) -> bool:
-        """Whether somebody has just discarded this record, so that its volumes must not be retained
-        again yet.
+        """Whether somebody has just discarded this record.
+
+        If so, its volumes must not be retained again yet.
         """
         return (
             deletion_record_name in self._discarded
@@ -72,8 +72,9 @@ class VolumeReleaseReconciler:
         )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Process all deletion records and retained volumes. It tries every record, and then raises
-        the last ApiError.
+        """Processes all deletion records and retained volumes.
+
+        If some records fail, it still tries all the others, and then raises the last ApiError.
         """
         failed: ApiError | None = None
         self._discarded = {
@@ -174,8 +175,9 @@ class VolumeReleaseReconciler:
             await self._close_deletion_record(deletion_record, change_request, Retention())
 
     def _list_retained_in_advance(self, record: RetentionRecord | None) -> list[Volume]:
-        """The record's volumes that have the annotation of `retainVolumes: Always`, and that no
-        other PVC has bound since.
+        """Returns the record's volumes that have the annotation of `retainVolumes: Always`.
+
+        It leaves out those that another PVC has bound since.
         """
         if record is None:
             return []
@@ -187,8 +189,9 @@ class VolumeReleaseReconciler:
         return found
 
     async def _release_volume_unless_still_retained(self, volume: Volume) -> None:
-        """End one record's retention of the volume. If another record still retains it, hand it to
-        that record.
+        """Ends one record's retention of the volume.
+
+        If another record still retains the volume, the annotation then names that record.
         """
         mark, now = volume.retention, self._clock.now()
         for other in self._objects.records.values():
@@ -225,8 +228,9 @@ class VolumeReleaseReconciler:
         return await self._exists_and_is_not_terminating(change_request.target)
 
     async def _is_bound_to_original_pvc(self, volume: Volume) -> bool:
-        """Whether the volume is still bound to the PVC in its retention annotation, and that PVC is
-        not being deleted.
+        """Whether the volume is still bound to the PVC in its retention annotation.
+
+        False if that PVC is being deleted, or cannot be read.
         """
         mark = volume.retention
         if mark is None or not volume.has_bound_pvc or volume.claim_uid != mark.uid:
@@ -308,7 +312,7 @@ class VolumeReleaseReconciler:
     def _is_volume_in_later_deletion(
         self, volume: Volume, listed_volume: ListedVolume, deletion_record: RetentionRecord
     ) -> bool:
-        """Whether the volume was restored, and its new PVC is covered by a later deletion record."""
+        """Whether the volume was restored, and a later deletion record covers its new PVC."""
         later = (
             other
             for other in self._objects.records.values()

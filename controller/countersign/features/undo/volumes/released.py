@@ -39,7 +39,10 @@ _FIELDS_SHARED_WITH_PVC: Final = ("accessModes", "volumeAttributesClassName", "v
 
 
 class ReleasedVolumeRecorder:
-    """`fetch_entries` returns the history entries of a namespace. Methods raise CountersignError."""
+    """Starts the deadlines of released volumes, and writes and deletes their records.
+
+    `fetch_entries` returns the history entries of a namespace. The methods raise CountersignError.
+    """
 
     def __init__(
         self,
@@ -77,8 +80,10 @@ class ReleasedVolumeRecorder:
     async def _find_deletion_by_creator(
         self, retention: AdvanceRetention, records: Sequence[RetentionRecord]
     ) -> RetentionRecord | None:
-        """The record of own work, if the history shows that the creator deleted the PVC, its
-        namespace or its owner. In case of doubt None, so that the volume is retained for longer.
+        """Returns the record of own work if the history shows that the creator deleted the PVC.
+
+        Deleting the PVC's namespace or its owner also counts. In case of doubt it returns None, so
+        that the volume is retained for longer.
         """
         if len(records) != 1 or not records[0].is_for_deletion_by_creator:
             return None
@@ -112,8 +117,10 @@ class ReleasedVolumeRecorder:
         records: Sequence[RetentionRecord],
         snapshot: Snapshot,
     ) -> None:
-        """Write the record of a released volume. It replaces those of the volume's earlier releases,
-        and that of own work which somebody else has deleted.
+        """Writes the record of a released volume.
+
+        It replaces the records of the volume's earlier releases, and the record of own work that
+        somebody other than its creator has deleted.
         """
         if retention.released is None or retention.deadline is None:
             return

@@ -1,7 +1,8 @@
-"""Notices that another program keeps undoing the retention of a volume, or that the API server
-rejects it, so that the operator does not write in a loop.
+"""Keeps the operator from retaining the same volume in an endless loop.
 
-The operator retains a volume three times. If that does not last, it tries once an hour.
+Another program may keep undoing the retention, or the API server may reject the write. The operator
+retains a volume three times. If that does not last, it tries once an hour. After a rejected write,
+it waits 30 seconds.
 """
 
 from collections.abc import Collection

@@ -1,5 +1,6 @@
-"""Describes for reviewers what is retained after a deletion, and what is permanently lost. The text
-goes into `status.kept` of a change request.
+"""Describes for reviewers what is retained after a deletion, and what is permanently lost.
+
+The text goes into `status.kept` of a change request.
 """
 
 import logging
@@ -63,8 +64,9 @@ def describe_loss_if_history_unwritable(target: Target) -> str:
 
 
 def describe_objects_saved_in_history(target: Target, *, secrets: bool) -> str:
-    """Describe what the history records of a deletion. Return "" if it records nothing, or if that
-    is obvious.
+    """Describes what the history records of a deletion.
+
+    Returns "" if it records nothing, or if that is obvious.
     """
     if target.kind == NAMESPACES:
         return (
@@ -88,7 +90,10 @@ def describe_objects_saved_in_history(target: Target, *, secrets: bool) -> str:
 async def describe_unrestorable_objects(
     api: Api, target: Target, *, history_enabled: bool, secrets: bool
 ) -> list[str]:
-    """Describe the objects that `undo` cannot restore after this deletion. Raises CountersignError."""
+    """Describes the objects that `undo` cannot restore after this deletion.
+
+    Raises CountersignError.
+    """
     if get_losses_known_without_counting(target) is not None:
         return []
     if not history_enabled or not describe_objects_saved_in_history(target, secrets=secrets):

@@ -1,5 +1,6 @@
-"""Caches the PersistentVolumes and the deletion records from watches, and makes every write to
-them.
+"""Caches the PersistentVolumes and the deletion records from watches.
+
+The operator makes all its writes to them through this module.
 """
 
 import asyncio
@@ -62,8 +63,10 @@ _VOLUMES_PATH: Final = "/api/v1/persistentvolumes"
 
 
 class RetentionStore:
-    """`volumes` has all PersistentVolumes of the cluster, and `records` has our deletion records.
-    Both are keyed by name.
+    """Holds the cached volumes and deletion records, and writes them.
+
+    `volumes` has all PersistentVolumes of the cluster, and `records` has our deletion records. Both
+    are keyed by name.
     """
 
     def __init__(
@@ -71,7 +74,7 @@ class RetentionStore:
     ) -> None:
         """`namespace` is Countersign's own, which holds the deletion records.
 
-        `wake` is called when a record or a retained volume changes.
+        `wake` is called when a record, a retained volume or a bound volume changes.
         """
         self._api = api
         self._watches = watches
@@ -88,8 +91,10 @@ class RetentionStore:
         self._watches.check((_VOLUMES_PATH, self._path))
 
     def does_target_store_retained_data(self, target: Target) -> bool:
-        """Whether the target itself stores retained data: a deletion record, a history entry, or
-        the namespace of either.
+        """Whether the target itself may store retained data.
+
+        That is true of the namespaces that hold the deletion records and the history entries, and
+        of every ConfigMap in them.
         """
         ours = (self._namespace, get_history_namespace(self._namespace))
         return (target.resource == "configmaps" and target.namespace in ours) or (
@@ -146,17 +151,19 @@ class RetentionStore:
         await self._send_patch(volume, spec, metadata, version)
 
     async def retain_in_advance(self, volume: Volume, retention: AdvanceRetention) -> None:
-        """Set the volume to Retain, with this annotation. Raises ConflictError if the volume has
-        changed meanwhile, or another ApiError.
+        """Sets the volume to Retain, with this annotation.
+
+        Raises ConflictError if the volume has changed meanwhile, or another ApiError.
         """
         metadata = _build_metadata(LABEL_VALUE, retention.serialize())
         spec = {"persistentVolumeReclaimPolicy": RETAIN}
         await self._send_patch(volume, spec, metadata, volume.version)
 
     async def end_advance_retention(self, volume: Volume) -> None:
-        """Restore the volume's reclaim policy. If its PVC is gone, its driver then deletes the disk.
+        """Restores the volume's reclaim policy.
 
-        Raises ConflictError if the volume has changed meanwhile, or another ApiError.
+        If its PVC is gone, the storage driver then deletes the disk. Raises ConflictError if the
+        volume has changed meanwhile, or another ApiError.
         """
         retention = volume.advance
         if retention is None:
@@ -230,10 +237,10 @@ class RetentionStore:
         environments: Iterable[str],
         inventory: Sequence[InventoryItem] = (),
     ) -> None:
-        """Create or update a deletion record. Manifests that it already has are preserved, since
-        their objects may no longer exist.
+        """Creates or updates a deletion record.
 
-        `pvcs` are the PVCs as stored; `undo` recreates them to get the volumes back. Without an
+        Manifests that it already has are preserved, since their objects may no longer exist. `pvcs`
+        are the PVCs as stored; `undo` recreates them to restore the volumes. Without an
         `inventory`, the record keeps its current one.
 
         Raises ApiError.
@@ -294,7 +301,8 @@ class RetentionStore:
     async def fetch_deleted_object_inventory(
         self, deletion_record: RetentionRecord
     ) -> list[InventoryItem]:
-        """Read a record's inventory from the API server, since inventories are too large to cache.
+        """Reads a record's inventory from the API server, since it is too large to cache.
+
         Raises ApiError.
         """
         live = await self._api.get(f"{self._path}/{deletion_record.name}")
