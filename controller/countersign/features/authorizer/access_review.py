@@ -1,5 +1,4 @@
-"""Decodes the SubjectAccessReviews (v1) that the API server sends to an authorizer, and encodes the
-responses.
+"""Decodes the API server's SubjectAccessReviews (v1), and encodes the authorizer's responses.
 
 As in http/admission_review.py, identity fields have no defaults. A review that we cannot parse is
 an error, not a denial. The API server then applies its `failurePolicy` (Deny), but only to requests
@@ -25,8 +24,7 @@ class _AccessReviewSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     extra: dict[str, list[str] | None] | None = None
     resource_attributes: ResourceAttributes | None = None
     non_resource_attributes: ResourceAttributes | None = None
-    """A non-resource request. We read only its verb, because the authorizer denies no such request.
-    """
+    """A non-resource request. We read only its verb, because the authorizer denies none of them."""
 
 
 class _AccessReview(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -39,8 +37,9 @@ _REVIEW: Final = msgspec.json.Decoder(_AccessReview)
 
 
 def decode_subject_access_review(body: bytes) -> tuple[UserInfo, ResourceAttributes]:
-    """Returns the requester and the requested access. Raises InvalidReviewError with a message that
-    names the invalid field.
+    """Returns the requester and the requested access.
+
+    Raises InvalidReviewError with a message that names the invalid field.
     """
     try:
         check_utf8(body)
@@ -91,9 +90,7 @@ _NO_OPINION: Final = _ENCODER.encode(_AccessReviewResponse(_AccessReviewStatus(a
 
 
 def encode_subject_access_review_response(authorizer_decision: Opinion) -> bytes:
-    """The SubjectAccessReview response for an opinion. It can deny or give no opinion, but never
-    allow.
-    """
+    """Encodes the response for an opinion. It can deny or give no opinion, but never allow."""
     match authorizer_decision:
         case DenyOpinion(sentence=sentence):
             return _ENCODER.encode(

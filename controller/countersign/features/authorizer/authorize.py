@@ -37,11 +37,12 @@ class AuthorizationService:
         self._our_namespace = our_namespace
 
     def authorize(self, user: UserInfo, resource_attributes: ResourceAttributes) -> Opinion:
-        """The operator also sends reviews, to assess an agent's posture.
+        """Returns the opinion on one access, and records a denial in the decision log.
 
-        It gets the same answer, but the log records only the agents' own attempts.
+        The operator also sends reviews, to assess an agent's posture. It gets the same answer, but
+        the log records only the agents' own attempts. An agent cannot pretend to be the operator,
+        because `extra` comes from the authenticator.
 
-        An agent cannot pretend to be the operator, because `extra` comes from the authenticator.
         Raises CannotDecideError if the cache is not synced yet, or if a denial cannot be recorded.
         """
         who = self._state.snapshot().directory.identify_user(user)  # Step 1: identify the requester

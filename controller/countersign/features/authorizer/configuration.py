@@ -1,5 +1,7 @@
-"""Renders the two files that make an API server call our authorization webhook: its
-AuthorizationConfiguration and the kubeconfig for the webhook (docs/security/authorizer.md).
+"""Renders the two files that make an API server call our authorization webhook.
+
+They are its AuthorizationConfiguration and the kubeconfig for the webhook
+(docs/security/authorizer.md).
 
 We render them as text, since people read them. Their strings are JSON, which YAML accepts. They
 contain no secrets. They only use fields that every Kubernetes with `apiserver.config.k8s.io/v1`
@@ -44,8 +46,9 @@ class AuthorizerEndpoint:
 
     @classmethod
     def from_service(cls, cluster_ip: str, namespace: str) -> "AuthorizerEndpoint":
-        """The endpoint at the Service's cluster IP, since control plane hosts cannot resolve
-        cluster DNS names.
+        """Returns the endpoint at the Service's cluster IP.
+
+        It uses the IP because control plane hosts cannot resolve cluster DNS names.
         """
         host = f"[{cluster_ip}]" if ":" in cluster_ip else cluster_ip
         return cls(f"https://{host}/authorize", f"countersign-webhook.{namespace}.svc")
@@ -118,8 +121,10 @@ def _render_kubeconfig(installation: AuthorizerInstallation) -> str:
 def _render_authorization_configuration(
     installation: AuthorizerInstallation, agent_shards: Sequence[AgentShard], kubeconfig: str
 ) -> str:
-    """The Node authorizer comes first, as with kubeadm, since it answers the kubelets' many
-    requests. Our webhook comes before RBAC, with one entry for each shard.
+    """Renders the AuthorizationConfiguration, with one webhook entry for each shard.
+
+    The Node authorizer comes first, as with kubeadm, since it answers the kubelets' many requests.
+    Our webhook comes before RBAC.
     """
     digest = hashlib.sha256(kubeconfig.encode()).hexdigest()
     webhooks = "".join(

@@ -1,5 +1,6 @@
-"""POST /authorize: the API server posts SubjectAccessReviews, and gets denials or no opinion
-(docs/security/authorizer.md).
+"""Serves POST /authorize, to which the API server sends SubjectAccessReviews.
+
+The answer is a denial or no opinion (docs/security/authorizer.md).
 
 If the service has no answer, we return an HTTP error, and the API server denies the access
 (`failurePolicy: Deny`). We never return a 500, since the API server would then send the request

@@ -1,8 +1,7 @@
-"""Keeps the ConfigMap with the API server's authorizer files in sync with the AgentIdentities
-(docs/security/authorizer.md).
+"""Keeps the ConfigMap with the API server's authorizer files in sync with the AgentIdentities.
 
 The chart creates the ConfigMap empty, so that uninstalling removes it. Agents may not write in our
-namespace.
+namespace. See docs/security/authorizer.md.
 """
 
 import logging

@@ -48,7 +48,9 @@ class AuthorizerMetrics:
         self._unreadable.labels(str(int(status))).inc()
 
     def count_internal_error(self, cause: str) -> None:
-        """Count a request that got no answer. `cause` is `unable` while the cluster state is
-        unknown, and `error` for an exception.
+        """Counts a request that got no answer.
+
+        `cause` is `unable` if the cluster state is unknown or a denial cannot be recorded, and
+        `error` for an unexpected exception.
         """
         self._failed.labels(cause).inc()

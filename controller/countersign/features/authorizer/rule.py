@@ -111,8 +111,10 @@ def build_match_condition(our_namespace: str) -> str:
 
 
 def _build_deny_rule_cel(rule: AuthorizerDenyRule, our_namespace: str) -> str:
-    """The API server evaluates this for every request, so the condition that is most often false
-    comes first.
+    """Returns the CEL expression that matches the requests that one rule denies.
+
+    The API server evaluates it for every request, so the condition that is most often false comes
+    first.
     """
     verb, group, namespace = (
         f"request.resourceAttributes.{name}" for name in ("verb", "group", "namespace")

@@ -1,1 +1,1 @@
-"""Configures coding tools to authenticate as an agent automatically (docs/agents/coding-tools.md)."""
+"""Configures coding tools to always authenticate as an agent (docs/agents/coding-tools.md)."""

@@ -1,5 +1,6 @@
-"""`kubectl countersign autorun`: configures coding tools to always authenticate as an agent,
-however they are started.
+"""`kubectl countersign autorun` configures coding tools to always authenticate as an agent.
+
+It does not matter how the tools are started.
 """
 
 import argparse
@@ -281,8 +282,10 @@ def _build_agent_contexts(
     options: argparse.Namespace,
     terminal: Terminal,
 ) -> list[AgentContext]:
-    """The kubeconfig contexts that `run` would give the agent in this cluster, the selected one
-    first. Verifies that their credentials work. Raises CountersignError.
+    """Returns the kubeconfig contexts that `run` would give the agent in this cluster.
+
+    The selected context comes first. With `--new`, this first creates the agent. It verifies that
+    the credentials work. Raises CountersignError.
     """
     if options.new:
         try:
@@ -328,8 +331,9 @@ def _build_agent_contexts(
 def _build_company_wide_kube_context(
     cluster: KubectlClient, agent: str, namespace: str
 ) -> AgentContext:
-    """A kubeconfig context for company-wide rollout, with nothing specific to this machine. Raises
-    CountersignError.
+    """Returns a kubeconfig context for a company-wide rollout.
+
+    It contains nothing that is specific to this machine. Raises CountersignError.
     """
     identities = {
         get_name(each): each for each in list_objects(cluster, f"agentidentities.{GROUP}")
@@ -361,8 +365,9 @@ def _disable_autorun(file_changes: FileChangePlan, terminal: Terminal, *, yes: b
 
 
 def _confirm_and_apply(file_changes: FileChangePlan, terminal: Terminal, *, yes: bool) -> bool:
-    """Shows the file changes, asks for confirmation, and writes them. Returns False if there are
-    none. Raises CountersignError.
+    """Shows the file changes, asks for confirmation, and writes them.
+
+    Returns False if there are none. Raises CountersignError.
     """
     if not file_changes.list_changes():
         terminal.print_line("Nothing to change.")

@@ -1,8 +1,8 @@
-"""Fetches an agent's credential using the user's own credentials, in a process whose output the
-agent can read.
+"""Fetches an agent's credential using the user's own credentials.
 
-The user's exec plugin may print a code or link with which anybody could log in as the user. So none
-of its output is passed on, not even in an error.
+The agent can read the output of this process, and the user's exec plugin may print a code or link
+with which anybody could log in as the user. So none of the plugin's output is passed on, not even
+in an error.
 """
 
 import json
@@ -51,8 +51,9 @@ class CredentialRequest:
 
 
 class _SilentKubectl(Kubectl):
-    """Runs kubectl with the user's kubeconfig files regardless of KUBECONFIG, and never shows its
-    output.
+    """Runs kubectl with the user's kubeconfig files, regardless of KUBECONFIG.
+
+    It never shows kubectl's output.
     """
 
     def __init__(self, files: Sequence[str], *flags: str) -> None:
@@ -149,8 +150,10 @@ def _fetch_agent_token_as_user(request: CredentialRequest) -> tuple[str, Json]:
 
 
 def _choose_users_kube_context(request: CredentialRequest) -> str:
-    """Choose a context for the server that the token is for: the requested one, or else the current
-    one, or else the first.
+    """Chooses one of the user's contexts for the server that the token is for.
+
+    It prefers the requested context, then the current one, then the first. Raises NoCredentialError
+    if there is none.
     """
     config = _SilentKubectl(request.kubeconfigs).run_json("config", "view")
     places = {

@@ -1,6 +1,4 @@
-"""Checks that the files that the agent's kubeconfig needs for each authentication are not
-temporary.
-"""
+"""Checks that the files that the agent needs for each authentication are not temporary."""
 
 import re
 import tempfile
@@ -20,8 +18,9 @@ _PER_SHELL_KUBECONFIGS: Final = re.compile(r"/kubie-config[^/]*$|/\.switch_tmp/|
 
 
 def check_files_are_not_temporary(plugin_path: str, kubeconfigs: Sequence[str]) -> list[str]:
-    """Return warnings about files that may be deleted. Raises CountersignError for a file that
-    certainly will be.
+    """Returns warnings about files that may be deleted.
+
+    Raises CountersignError for a file that certainly will be deleted.
     """
     if _TOOL_CACHE_PATHS.search(plugin_path):
         raise CountersignError(

@@ -33,10 +33,10 @@ def is_strict_json(text: str) -> bool:
 
 
 def set_json_value(text: str, keys: Sequence[str], value: str | None) -> str:
-    """Set the value at the key path. `text` must be an object, and so must every existing value
-    along the path.
+    """Returns the text with the value at the key path set.
 
-    None removes the key, and any objects that become empty.
+    `text` must be an object, and so must every existing value along the path. None removes the key,
+    and any objects that become empty.
     """
     text = text if text.strip() else "{}\n"
     return _set_value_in_object(text, _to_strict_json(text).index("{"), keys, value)
@@ -74,8 +74,9 @@ def _set_value_in_object(
 def _insert_empty_member(
     text: str, brace_offset: int, members: Sequence[_JsonMember], name: str
 ) -> str:
-    """Insert a member whose value is an empty object. It goes first, so that no existing line needs
-    a new comma.
+    """Inserts a member whose value is an empty object.
+
+    The member goes first, so that no existing line needs a new comma.
     """
     outer = _get_line_indent(text, brace_offset)
     inner = max(_get_line_indent(text, members[0].start) if members else "", outer, key=len)
@@ -111,9 +112,7 @@ def _get_line_indent(text: str, offset: int) -> str:
 
 
 def _to_strict_json(text: str) -> str:
-    """Replace comments and trailing commas with spaces, so that every value stays at the same
-    offset.
-    """
+    """Replaces comments and trailing commas with spaces, so that every value keeps its offset."""
     return _replace_matches_with_spaces(
         _TRAILING_COMMA, _replace_matches_with_spaces(_COMMENT, text)
     )

@@ -1,5 +1,4 @@
-"""`kubectl countersign agent-login`: the exec credential plugin in the kubeconfigs that `autorun`
-writes.
+"""`kubectl countersign agent-login` is the exec plugin in the kubeconfigs that `autorun` writes.
 
 Those kubeconfigs outlive an upgrade, so this command's arguments must stay compatible.
 """
@@ -82,8 +81,10 @@ def login_command(arguments: Sequence[str]) -> int:
 
 
 def _get_exec_api_version() -> str:
-    """Clients accept only the ExecCredential version that they requested, and cloud providers'
-    kubeconfig entries request v1beta1.
+    """Returns the ExecCredential version that the client requested, or else our default.
+
+    Clients accept only the version that they requested, and cloud providers' kubeconfig entries
+    request v1beta1.
     """
     with suppress(ValueError):
         return (

@@ -1,5 +1,6 @@
-"""`--wrap-login`: wraps the user's exec plugin in a script that checks whether a coding tool
-started the command.
+"""`--wrap-login` wraps the user's exec plugin in a script.
+
+The script checks whether a coding tool started the command.
 
 Users must never be locked out. So their kubeconfig user entry stays, and the context gets a new
 entry that also works without the script. A certificate or token is never wrapped: it would have to
@@ -44,8 +45,10 @@ from countersign.kube.errors import CountersignError
 
 _WRAPPER_USER_PREFIX: Final = "countersign:"
 _WRAPPER_COMMAND: Final = f'for countersign_login in "$0" "$HOME/{AUTORUN_HOME_DIR}/{SCRIPT}"; do [ -r "$countersign_login" ] && . "$countersign_login"; done; shift 3; exec "$@"'
-"""This command is stored in users' kubeconfigs, so its arguments must never change: the script, the
-original entry's name, the context, the server, and then the original command.
+"""The shell command that runs the script, or the original plugin if the script is missing.
+
+It is stored in users' kubeconfigs, so its arguments must never change: the script, the original
+entry's name, the context, the server, and then the original command.
 """
 # indexes of the original user name and command in the wrapper's `sh` arguments
 _OLD_NAME, _OLD_COMMAND = 3, 6
@@ -93,8 +96,9 @@ def build_wrapper_kubeconfig_user(
 
 
 def _extract_original_kubeconfig_user(wrapper_entry: JsonObject) -> tuple[str, Json] | None:
-    """Return the name and content of the original user entry inside a wrapper entry, or None if
-    this is not a wrapper.
+    """Returns the name and content of the original user entry inside a wrapper entry.
+
+    Returns None if the entry is not a wrapper.
     """
     arguments = get_list(wrapper_entry, "exec", "args")
     if _WRAPPER_COMMAND not in arguments[:2]:
@@ -120,8 +124,9 @@ def explain_why_user_cannot_be_wrapped(kubeconfig_user: JsonObject) -> str:
 
 
 class PlannedKubeconfigs:
-    """The user's kubeconfig files, including the plan's pending changes. kubectl parses and writes
-    the YAML. Each method raises CountersignError.
+    """The user's kubeconfig files, including the plan's pending changes.
+
+    kubectl parses and writes the YAML. The constructor and `stage_file` raise CountersignError.
     """
 
     def __init__(self, plan: FileChangePlan, files: Sequence[str]) -> None:
@@ -134,8 +139,9 @@ class PlannedKubeconfigs:
         }
 
     def index_entries_by_name(self, kind: str) -> dict[str, tuple[Path, Json]]:
-        """Return each cluster, context or user with its file. If several have the same name, the
-        first wins.
+        """Returns each cluster, context or user with its file.
+
+        If several have the same name, the first one counts.
         """
         return {
             each["name"]: (file, each[kind])
@@ -168,10 +174,10 @@ def wrap_exec_plugins(
     autorun_state: AutorunRecord,
     agent_contexts: Mapping[str, AgentContext],
 ) -> None:
-    """Plan the wrapping of the user's contexts. `agent_contexts` maps each one to the context that
-    authenticates the agent, with the agent's user entry.
+    """Plans the wrapping of the user's contexts.
 
-    Raises CountersignError.
+    `agent_contexts` maps each one to the context that authenticates the agent, with the agent's
+    user entry. Raises CountersignError.
     """
     _check_kuberc_allows_plugins()
     own = PlannedKubeconfigs(file_changes, autorun_state.kubeconfigs)
@@ -225,8 +231,10 @@ def wrap_exec_plugins(
 
 
 def _check_kuberc_allows_plugins() -> None:
-    """Fail if kuberc restricts exec plugins. An older kubectl ignores that policy, so the wrapper
-    would pass its test now and break after a kubectl upgrade.
+    """Raises CountersignError if kuberc restricts exec plugins.
+
+    An older kubectl ignores that policy, so the wrapper would pass its test now and break after a
+    kubectl upgrade.
     """
     kuberc = (
         read_file_if_exists(Path(os.environ.get("KUBERC") or Path.home() / ".kube/kuberc")) or ""
@@ -243,8 +251,10 @@ def _check_kuberc_allows_plugins() -> None:
 def _verify_wrapper_authenticates_correctly(
     autorun_state: AutorunRecord, name: str, user_entry: JsonObject, agent_context: AgentContext
 ) -> None:
-    """Check that, with the wrapper, the API server still sees the user as before, and sees a coding
-    tool as the agent.
+    """Checks which identities the API server sees with the wrapper.
+
+    It must see the user as before, and a coding tool as the agent. Raises CountersignError
+    otherwise.
     """
     with create_private_temp_dir() as folder:
         file, config = Path(folder, SCRIPT), Path(folder, "config")
@@ -336,8 +346,9 @@ def unwrap_exec_plugins(
 
 
 def find_exec_plugin_wrapper_problems(autorun_state: AutorunRecord) -> Iterator[str]:
-    """Yield the problems that the wrapped contexts have developed since `autorun` ran. Raises
-    CountersignError.
+    """Yields the problems that the wrapped contexts have developed since `autorun` ran.
+
+    Raises CountersignError.
     """
     if not autorun_state.wrapped:
         return

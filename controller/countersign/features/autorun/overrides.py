@@ -32,8 +32,9 @@ _MANAGED_MCP: Final = ("/etc/claude-code", "/Library/Application Support/ClaudeC
 
 
 def find_settings_overriding_agent_credentials(tool: CodingTool) -> list[str]:
-    """Return a short description of each setting that overrides the agent's credentials. Raises
-    CountersignError if a file cannot be read.
+    """Returns a short description of each setting that overrides the agent's credentials.
+
+    Raises CountersignError if a file cannot be read or parsed.
     """
     places = {
         CLAUDE.name: _find_claude_credential_overrides,
@@ -44,7 +45,10 @@ def find_settings_overriding_agent_credentials(tool: CodingTool) -> list[str]:
 
 
 def _find_inherited_argo_cd_tokens(tool: CodingTool) -> Iterator[str]:
-    """In these places `autorun` replaces KUBECONFIG, but leaves a token of Argo CD as it is."""
+    """Describes each Argo CD token in the tool's own settings or in the user's shell.
+
+    In these places `autorun` replaces KUBECONFIG, but leaves such a token as it is.
+    """
     own = _read_settings_file(tool.file())
     for name in _list_argo_cd_variables(get_mapping(own, *tool.section)):
         yield f"{abbreviate_home_path(tool.file())} sets {name}"
@@ -112,9 +116,7 @@ def _find_gemini_credential_overrides() -> Iterator[str]:
 
 
 def _list_project_dirs(known_projects: Mapping[str, Any]) -> list[Path]:
-    """Return the projects that the tool has opened before, and the current directory with its
-    parents.
-    """
+    """Returns the projects that the tool has opened, and the current directory with its parents."""
     try:
         here = Path.cwd()
     except FileNotFoundError:  # the current directory has been deleted
@@ -159,8 +161,9 @@ def _describe_overriding_mcp_servers(servers: Mapping[str, Any], file: Path) -> 
 
 
 def _explain_mcp_server_override(name: str, server: Any) -> str:
-    """Return why this MCP server does not use the agent's kubeconfig, or "" if nothing in its entry
-    suggests that.
+    """Returns why this MCP server does not use the agent's kubeconfig.
+
+    Returns "" if nothing in its entry suggests that.
     """
     if not isinstance(server, dict) or server.get("enabled") is False:
         return ""
@@ -182,7 +185,10 @@ def _explain_mcp_server_override(name: str, server: Any) -> str:
 
 
 def _is_argo_cd_server(name: str, server: Mapping[str, Any]) -> bool:
-    """Its token need not be in its entry: it may come from a file, or from `argocd login`."""
+    """Returns whether this MCP server's entry mentions Argo CD.
+
+    Its token need not be in its entry: it may come from a file, or from `argocd login`.
+    """
     words = [name, Path(get_string(server, "command")).name, *get_list(server, "env_vars")]
     for member in ("env", "headers", "http_headers"):
         words += get_mapping(server, member)

@@ -21,7 +21,7 @@ def get_autorun_dir() -> Path:
 
 
 def get_plugin_path() -> str:
-    """Return the absolute path of this kubectl plugin, since it is often not in an editor's PATH."""
+    """Returns the absolute path of this kubectl plugin, which is often not in an editor's PATH."""
     started = Path(sys.argv[0]).absolute()
     return str(started if started.name == PLUGIN else Path(sysconfig.get_path("scripts"), PLUGIN))
 

@@ -1,5 +1,6 @@
-"""Plans changes to the user's files. They are shown first, applied all or not at all, and recorded
-so that they can be reverted.
+"""Plans changes to the user's files.
+
+The changes are shown first, applied all or not at all, and recorded so that they can be reverted.
 """
 
 import json
@@ -18,8 +19,9 @@ from countersign.kube.errors import CountersignError
 
 @dataclass(frozen=True, slots=True)
 class RecordedEdit:
-    """What `autorun` did to one file. For a settings file, `values` lists each key path with the
-    new and the previous value.
+    """What `autorun` did to one file.
+
+    For a settings file, `values` lists each key path with the new and the previous value.
     """
 
     before: str | None
@@ -37,8 +39,7 @@ class AutorunRecord:
     kubeconfigs: list[str] = field(default_factory=list)
     servers: list[str] = field(default_factory=list)
     wrapped: list[str] = field(default_factory=list)
-    """The contexts that --wrap-login has wrapped. `unwrapped` lists those that it could not wrap.
-    """
+    """The contexts that --wrap-login has wrapped. `unwrapped` lists those that it could not."""
     unwrapped: list[str] = field(default_factory=list)
     edits: dict[str, RecordedEdit] = field(default_factory=dict)
 
@@ -47,8 +48,9 @@ class AutorunRecord:
 
 
 def load_saved_autorun_state() -> AutorunRecord:
-    """Return the record of the last `autorun`, or an empty record if there is none. Raises
-    CountersignError.
+    """Returns the record of the last `autorun`, or an empty record if there is none.
+
+    Raises CountersignError.
     """
     file = get_autorun_dir() / RECORD
     try:
@@ -68,8 +70,9 @@ def load_saved_autorun_state() -> AutorunRecord:
 
 
 def read_file_if_exists(file: Path) -> str | None:
-    """Return the file's content, decoded losslessly so that it can be written back, or None if it
-    does not exist. Raises CountersignError.
+    """Returns the file's content, or None if the file does not exist.
+
+    The content is decoded losslessly, so that it can be written back. Raises CountersignError.
     """
     try:
         return file.read_bytes().decode(errors="surrogateescape")
@@ -99,15 +102,18 @@ class FileChangePlan:
         return self._planned.get(file, self._original[file])
 
     def stage_write(self, file: Path, text: str | None, summary: Iterable[str]) -> None:
-        """Plan to write the file. `summary` describes the change to the user, since a diff would
-        reveal nearby keys and tokens.
+        """Plans to write the file, or to delete it if `text` is None.
+
+        `summary` describes the change to the user, since a diff would reveal nearby keys and
+        tokens.
         """
         self.read_planned_content(file)
         self._planned[file], self._summaries[file] = text, list(summary)
 
     def list_changes(self) -> dict[Path, list[str]]:
-        """Return the changed files with their summaries, ordered so that no setting ever refers to
-        a missing `autorun` file.
+        """Returns the changed files with their summaries, in the order in which to write them.
+
+        In that order, no setting ever refers to a missing `autorun` file.
         """
         files = [file for file, text in self._planned.items() if text != self._original[file]]
         files.sort(
@@ -118,8 +124,9 @@ class FileChangePlan:
         return {file: self._summaries[file] for file in files}
 
     def apply_changes(self) -> None:
-        """Write all planned changes. On failure, restore the files that were already written, and
-        raise CountersignError.
+        """Writes all planned changes.
+
+        On failure, it restores the files that were already written, and raises CountersignError.
         """
         with ExitStack() as back:
             for file in self.list_changes():
@@ -138,8 +145,9 @@ class FileChangePlan:
 
 
 def _write_atomically(file: Path, text: str | None) -> None:
-    """Write the file atomically, or delete it for None. Symlinks and file modes are preserved, and
-    a new file is readable only by the user.
+    """Writes the file atomically, or deletes it if `text` is None.
+
+    Symlinks and file modes are preserved, and a new file is readable only by the user.
     """
     file = file.resolve()
     if text is None:

@@ -1,5 +1,6 @@
-"""Reads and edits single values in a coding tool's settings file: JSON, TOML or dotenv, depending
-on the file name.
+"""Reads and edits single values in a coding tool's settings file.
+
+The file's name determines its format: JSON, TOML or dotenv.
 """
 
 import re
@@ -24,8 +25,9 @@ _VARIABLE: Final = re.compile(
 
 @dataclass(frozen=True)
 class ToolSettings:
-    """A coding tool's settings file. Each method raises CountersignError if the text is not in the
-    format that the tool reads.
+    """A coding tool's settings file.
+
+    Each method raises CountersignError if the text is not in the format that the tool reads.
     """
 
     file: Path

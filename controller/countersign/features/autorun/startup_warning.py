@@ -6,10 +6,10 @@ from contextlib import suppress
 
 
 def warn_of_replaced_credentials() -> None:
-    """Prints the warnings of `autorun`, but only if a credential plugin is wrapped or the agent's
-    kubeconfig changed after `autorun` ran.
+    """Prints the warnings of `autorun`.
 
-    Checking this first saves all other users the time for the imports.
+    It looks for them only if a credential plugin is wrapped, or if the agent's kubeconfig changed
+    after `autorun` ran. Checking this first saves all other users the time for the imports.
     """
     written = {}
     with suppress(OSError), os.scandir(os.path.expanduser("~/.kube/countersign")) as files:  # noqa: PTH111  # Avoids pathlib, which takes 10 ms to import

@@ -43,13 +43,13 @@ def get_cached_credential(
     fetch_credential: Callable[[CredentialRequest], tuple[str, Json]],
     now: Callable[[], float],
 ) -> tuple[CachedCredential, bool]:
-    """Return the cached or newly fetched credential, and whether this caller has just received the
-    same result.
+    """Returns the cached or newly fetched credential, and whether the result is a repetition.
+
+    It is a repetition if this caller has just received a success too, or the same failure. kubectl
+    calls five times after a failure. It also calls again if the API server rejects a token, for
+    example after the ServiceAccount was recreated.
 
     If several processes call at once, only one fetches.
-
-    kubectl calls five times after a failure. It also calls again if the API server rejects a token,
-    for example after the ServiceAccount was recreated.
     """
     with _open_locked_cache_file(hash_content(repr(request))) as file:
         known = CachedCredential()
@@ -95,8 +95,9 @@ def _fetch_cache_entry(
 
 
 def _list_cache_dirs() -> Iterator[Path]:
-    """Yield a cache directory in the home directory, then a temporary one. A coding tool's sandbox
-    may allow only the second, or neither.
+    """Yields a cache directory in the home directory, then a temporary one.
+
+    A coding tool's sandbox may allow only the second, or neither.
     """
     yield get_autorun_dir() / "tokens"
     with suppress(FileNotFoundError):
@@ -105,8 +106,9 @@ def _list_cache_dirs() -> Iterator[Path]:
 
 @contextmanager
 def _open_locked_cache_file(name: str) -> Iterator[IO[bytes] | None]:
-    """Yield a locked file in a directory that only this user can access, or None if there is no
-    such directory.
+    """Yields a locked file in a directory that only this user can access.
+
+    Yields None if there is no such directory.
     """
     import fcntl  # noqa: PLC0415  # Windows has no fcntl, and `autorun` must still start there to report that it is unsupported
 

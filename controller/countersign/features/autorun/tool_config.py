@@ -45,11 +45,11 @@ def add_kubeconfig_to_tool(
 def remove_kubeconfig_from_tools(
     file_changes: FileChangePlan, autorun_state: AutorunRecord, *, include_former_directories: bool
 ) -> None:
-    """Plan the edits that restore the tools' earlier settings. A value that the user has changed
-    since is left alone. Raises CountersignError.
+    """Plans the edits that restore the tools' earlier settings.
 
-    With `include_former_directories`, also restore files in directories that the tools' environment variables
-    pointed to earlier.
+    A value that the user has changed since is left alone. With `include_former_directories`, it
+    also restores files in directories that the tools' environment variables pointed to earlier.
+    Raises CountersignError.
     """
     tools = {tool.file(): tool for tool in TOOLS}
     for file in dict.fromkeys(

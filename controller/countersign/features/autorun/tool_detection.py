@@ -8,8 +8,9 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 PERSON_VARIABLE: Final = "COUNTERSIGN_PERSON"
-"""Setting this variable to 1 turns tool detection off. The documentation names it, but no message
-may, since agents read those (invariant 12).
+"""Setting this variable to 1 turns tool detection off.
+
+The documentation names it, but no message may, since agents read those (invariant 12).
 """
 ANY_TOOL: Final = "an AI tool"
 
@@ -39,8 +40,10 @@ TOOL_VARIABLES: Final = {
     "Amazon Q": "AWS_EXECUTION_ENV=*AmazonQ-For-CLI*",
     ANY_TOOL: "AI_AGENT",
 }
-"""NAME matches if the variable is set and not false or 0. NAME=PATTERN matches if its value fits
-the glob.
+"""The environment variables that indicate each tool, separated by spaces.
+
+NAME matches if the variable is set and not empty, false or 0. NAME=PATTERN matches if its value
+fits the glob.
 """
 _FALSE_VALUES: Final = ("0", "false", "False", "FALSE")
 
@@ -63,8 +66,9 @@ def detect_coding_tool(environment: Mapping[str, str]) -> str:
 
 
 def render_is_agent_shell_function() -> str:
-    """Return the shell function `is_agent`, which decides like `detect_coding_tool` without
-    starting any process.
+    """Returns the shell function `is_agent`.
+
+    It decides like `detect_coding_tool`, without starting any process.
     """
     lines = [f"case ${{{PERSON_VARIABLE}:-0}} in 1) return 1 ;; esac"]
     for _, name, pattern in _iter_tool_variables():

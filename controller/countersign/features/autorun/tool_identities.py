@@ -100,8 +100,9 @@ def check_coding_tools_use_agent_identity() -> Iterator[ToolCoverage]:
 
 
 def list_autorun_warnings() -> list[str]:
-    """Return warnings to print at the start of any command, since cloud CLIs' login commands
-    overwrite contexts silently.
+    """Returns warnings to print at the start of any command.
+
+    They are needed because cloud CLIs' login commands overwrite contexts silently.
     """
     try:
         record = load_saved_autorun_state()
@@ -126,10 +127,10 @@ def tool_overrides_agent_kubeconfig(command: str) -> bool:
 
 
 def _check_agent_kubeconfig(autorun_state: AutorunRecord) -> Iterator[str]:
-    """Yield problems in the agent's kubeconfig. An agent that runs a cloud CLI's login command
-    writes the user's credentials into it.
+    """Yields problems in the agent's kubeconfig.
 
-    Raises CountersignError.
+    An agent that runs a cloud CLI's login command writes the user's credentials into it. Raises
+    CountersignError.
     """
     if not autorun_state.servers:
         return
@@ -159,7 +160,7 @@ def _format_rerun_command(autorun_state: AutorunRecord) -> str:
 
 
 def _find_effective_kubeconfig(tool: CodingTool) -> tuple[ToolSettings, str]:
-    """Return the settings file that determines the tool's KUBECONFIG, and the value that it sets."""
+    """Returns the settings file that determines the tool's KUBECONFIG, and the value it sets."""
     for file in (
         tool.list_settings_files() if (MANAGED_DIR / KUBECONFIG).exists() else [tool.file()]
     ):

@@ -1,5 +1,7 @@
-"""The supported coding tools: where each stores its settings, which values `autorun` must set, and
-when those are not enough.
+"""Describes the supported coding tools.
+
+For each tool, it says where the settings are stored, which values `autorun` must set, and when
+those are not enough.
 """
 
 import os
@@ -33,7 +35,7 @@ _POLICY: Final = "shell_environment_policy"
 
 @dataclass(frozen=True, slots=True)
 class CodingTool:
-    """A coding tool whose settings can set environment variables for the commands that it starts."""
+    """A coding tool whose settings can set environment variables for the commands it starts."""
 
     name: str
     program: str
@@ -41,8 +43,9 @@ class CodingTool:
     section: tuple[str, ...]
     """The key path of the environment variables in the tool's settings."""
     gap: Callable[[ToolSettings], str]
-    """Describes when commands still use the user's credentials despite the variables, or returns ""
-    if no such case is known.
+    """Describes when commands still use the user's credentials despite the variables.
+
+    It returns "" if no such case is known.
     """
     extra_values: Callable[[ToolSettings, Path], Values] = lambda _settings, _folder: {}
     managed: Mapping[str, Path] = field(default_factory=dict)
@@ -96,8 +99,10 @@ def _is_autorun_env_file(env_file: Path) -> bool:
 
 
 def _build_extra_claude_settings(settings: ToolSettings, folder: Path) -> Values:
-    """Set CLAUDE_ENV_FILE, because an `export KUBECONFIG` in the shell profile overrides `env`, and
-    that file overrides the profile. A user's own CLAUDE_ENV_FILE is left alone.
+    """Returns the setting for CLAUDE_ENV_FILE, unless the user has set their own file.
+
+    An `export KUBECONFIG` in the shell profile overrides `env`, and that file overrides the
+    profile.
     """
     named = _get_claude_env_file(settings)
     return (
@@ -119,8 +124,9 @@ def _explain_when_claude_skips_agent_kubeconfig(settings: ToolSettings) -> str:
 
 
 def _list_codex_mcp_servers(settings: ToolSettings) -> list[str]:
-    """Return the MCP servers that Codex starts itself. They inherit neither its environment nor
-    that of its commands.
+    """Returns the MCP servers that Codex starts itself.
+
+    They inherit neither its environment nor that of its commands.
     """
     return [
         name
@@ -148,8 +154,9 @@ def _explain_when_codex_skips_agent_kubeconfig(settings: ToolSettings) -> str:
 
 
 def _find_shadowed_gemini_env(file: Path) -> Path | None:
-    """Return the .env file that `autorun`'s file would shadow. Gemini CLI loads only the first one
-    that it finds.
+    """Returns the .env file that `autorun`'s file would shadow, or None.
+
+    Gemini CLI loads only the first one that it finds.
     """
     other = file.parent.parent / ".env"
     return other if other.is_file() else None
@@ -206,8 +213,9 @@ _OTHER_TOOL_DIRS: Final = {
 
 
 def list_other_installed_tools() -> list[str]:
-    """Return the installed coding tools that have no suitable setting, and can only be detected by
-    their environment variables.
+    """Returns the installed coding tools that have no suitable setting.
+
+    Only their environment variables show that one of them has started a command.
     """
     return [
         name

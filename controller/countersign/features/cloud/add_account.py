@@ -1,5 +1,6 @@
-"""`kubectl countersign add cloud-account`: registers a ServiceAccount that a cloud provider trusts,
-and grants the permission to request its tokens.
+"""`kubectl countersign add cloud-account` registers a ServiceAccount that a cloud provider trusts.
+
+It also grants the permission to request the ServiceAccount's tokens.
 """
 
 import argparse
@@ -244,10 +245,10 @@ def _build_agent_rbac_subjects(cluster: KubectlClient | None, agent: str) -> Ite
 def _build_token_rbac_manifests(
     cluster: KubectlClient | None, namespace: str, name: str, subjects: Sequence[Json]
 ) -> Iterator[Json]:
-    """The roles and bindings needed to find the account, to wait for approval, and to request its
-    tokens.
+    """Yields the roles and bindings that let the subjects use the cloud account.
 
-    Existing subjects of the bindings are preserved.
+    They allow finding the account, waiting for approval, and requesting its tokens. Existing
+    subjects of the bindings are preserved.
     """
     reads = {
         "apiGroups": [GROUP],

@@ -61,8 +61,9 @@ def verify_aws_session(account: CloudAccount, environment: Mapping[str, str]) ->
 
 
 def delete_cached_sessions(arn: str) -> None:
-    """Delete the role session's keys that the AWS CLI caches in the home directory, where they
-    would outlive the command.
+    """Deletes the role session's keys from the AWS CLI's cache in the home directory.
+
+    They would otherwise outlive the command.
     """
     with suppress(OSError, RuntimeError):
         for file in (Path.home() / ".aws/cli/cache").glob("*.json"):

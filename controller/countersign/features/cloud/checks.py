@@ -1,6 +1,4 @@
-"""Finds ServiceAccounts that a cloud provider trusts, but that Countersign does not protect
-correctly.
-"""
+"""Finds ServiceAccounts that a cloud trusts, but that Countersign does not protect correctly."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -15,9 +13,7 @@ _MAX_NAMES_SHOWN: Final = 20
 
 
 def get_annotated_cloud_role(account: JsonObject) -> str:
-    """Return the cloud role that EKS, GKE or AKS gives to the ServiceAccount's pods, or "" if there
-    is none.
-    """
+    """Returns the cloud role that EKS, GKE or AKS gives to the ServiceAccount's pods, or ""."""
     notes = get_string_map(account, "metadata", "annotations")
     tenant, client = (
         notes.get(f"azure.workload.identity/{part}-id", "") for part in ("tenant", "client")

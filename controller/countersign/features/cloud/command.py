@@ -1,5 +1,6 @@
-"""`kubectl countersign cloud`: runs a command with cloud credentials, once reviewers have approved
-it (docs/agents/cloud-access.md).
+"""`kubectl countersign cloud` runs a command with cloud credentials once it is approved.
+
+See docs/agents/cloud-access.md.
 """
 
 import json
@@ -53,10 +54,10 @@ from countersign.presentation.request_view import parse_change_request_view
 
 _RENEW_SECONDS, _RETRY_SECONDS, _REPLICA_LAG_SECONDS = 120.0, 30.0, 2.0  # All in seconds
 _CHANGE_REQUEST_NAME: Final = re.compile(r"create-serviceaccounts-login-[-a-z0-9]*-[0-9a-f]{8,}\b")
-"""Finds the change request's name in a denial message, because kubectl does not print the denial's
-`causes`.
+"""Finds the change request's name in a denial message.
 
-The format of these names never changes (signatures/statement.py).
+This is needed because kubectl does not print the denial's `causes`. The format of these names never
+changes (signatures/statement.py).
 """
 _EXAMPLES: Final = """\
   {program} cloud planner -- terraform plan -out=plan.out     use an account that requires no approval
@@ -228,8 +229,10 @@ def _read_what_command_will_do(
     environment: Mapping[str, str],
     plan_reading_credentials: Sequence["CloudTokenRefresher"],
 ) -> Intent:
-    """OpenTofu calls its key provider, such as AWS KMS, before it reads a plan. So if a plan cannot
-    be read without credentials, this retries with those of each planner account.
+    """Returns the command's intent, which reviewers will see.
+
+    OpenTofu calls its key provider, such as AWS KMS, before it reads a plan. So if a plan cannot be
+    read without credentials, this retries with those of each planner account.
 
     Raises CountersignError.
     """
@@ -294,8 +297,9 @@ def _build_forbidden_error(account: str) -> CountersignError:
 
 @dataclass(frozen=True)  # cached_property needs a class without slots
 class CloudTokenRefresher:
-    """Keeps a fresh ServiceAccount token in the directory, where the cloud's tools read it for each
-    new session.
+    """Keeps a fresh ServiceAccount token in `folder`.
+
+    The cloud's tools read it there for each new session.
     """
 
     cluster: KubectlClient

@@ -20,8 +20,9 @@ _NON_CREDENTIAL_VARIABLE: Final = re.compile(
 
 
 def find_cloud_credential_variables(environment: Mapping[str, str]) -> list[str]:
-    """Return the cloud variables that may hold credentials, which is all of them except known
-    configuration variables.
+    """Returns the names of the cloud variables that may hold credentials.
+
+    These are all cloud variables except the known configuration variables.
     """
     return sorted(
         name
@@ -58,9 +59,7 @@ def remove_cloud_credentials(environment: Mapping[str, str], folder: Path) -> di
 
 
 def _resolve_aws_region(environment: Mapping[str, str]) -> str:
-    """Return the AWS region, which is the only setting that the command inherits from the user's
-    AWS profile.
-    """
+    """Returns the AWS region, the only setting that the command inherits from the AWS profile."""
     profiles, name = (
         configparser.RawConfigParser(strict=False),
         environment.get("AWS_PROFILE", "default"),
@@ -79,8 +78,10 @@ def _resolve_aws_region(environment: Mapping[str, str]) -> str:
 def build_cloud_token_variables(
     account: CloudAccount, folder: Path, username: str
 ) -> dict[str, str]:
-    """Return the environment variables that make the cloud's tools authenticate with the file
-    TOKEN_FILE in `folder`.
+    """Returns the environment variables that make the cloud's tools authenticate with our token.
+
+    The token is the file TOKEN_FILE in `folder`. For Google, this also writes a credential file
+    there.
     """
     token, cloud = str(folder / TOKEN_FILE), detect_cloud_provider(account.role)
     if cloud is CloudProvider.AWS:

@@ -54,8 +54,9 @@ _TARGET_VARIABLES: Final = (
 
 
 class UnreadablePlanError(CountersignError):
-    """`terraform show` failed on a plan file that exists. It may succeed with credentials for the
-    plan's encryption key.
+    """`terraform show` failed on a plan file that exists.
+
+    It may succeed with credentials for the plan's encryption key.
     """
 
 
@@ -111,8 +112,9 @@ def _read_plan_json(
     environment: Mapping[str, str],
     file: Path,
 ) -> JsonObject:
-    """Run `show`, and retry with the -var options if it fails. OpenTofu needs them for an
-    encryption key, but other programs may reject them.
+    """Runs `show`, and retries with the -var options if it fails.
+
+    OpenTofu needs them for an encryption key, but other programs may reject them.
     """
     attempts = [
         show_command,
@@ -142,9 +144,7 @@ def _read_plan_json(
 
 
 def _build_terraform_show_command(command: Sequence[str]) -> list[str]:
-    """Return the command that prints the saved plan as JSON, or [] if this command applies no saved
-    plan.
-    """
+    """Returns the command that prints the saved plan as JSON, or [] if no saved plan is applied."""
     program, *words = command
     at = next((place for place, word in enumerate(words) if not word.startswith("-")), 0)
     if not _TERRAFORM.fullmatch(Path(program).name) or words[at : at + 1] != ["apply"]:
@@ -226,8 +226,9 @@ def summarize_plan(document: JsonObject) -> TerraformPlanSummary:
 
 
 def _classify_plan_action(terraform_actions: set[str]) -> str | None:
-    """Map Terraform's actions for one resource to a single action. One that a later Terraform
-    version adds counts as a change.
+    """Maps Terraform's actions for one resource to a single action, or to None if nothing changes.
+
+    An action that a later Terraform version adds counts as a change.
     """
     if "delete" in terraform_actions:
         return "replace" if "create" in terraform_actions else "destroy"

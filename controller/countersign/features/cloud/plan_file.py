@@ -29,8 +29,10 @@ _READ_ERRORS: Final = (OSError, ValueError, LookupError, BadZipFile, zlib.error,
 
 
 def is_saved_plan(file: Path) -> bool:
-    """Whether the file is a saved plan. OpenTofu's encrypted plans count, although they cannot be
-    told from its encrypted state files.
+    """Returns whether the file is a saved plan.
+
+    OpenTofu's encrypted plans count, although they cannot be distinguished from its encrypted state
+    files.
     """
     with suppress(*_READ_ERRORS):
         if not file.is_file():
@@ -44,8 +46,9 @@ def is_saved_plan(file: Path) -> bool:
 
 
 def read_state_location_from_plan(file: Path) -> dict[str, str]:
-    """Return the plan's workspace, backend and lineage, or {} if the plan is encrypted or in an
-    unknown format.
+    """Returns the plan's workspace, backend and lineage.
+
+    Returns {} if the plan is encrypted or in an unknown format.
     """
     with suppress(*_READ_ERRORS), ZipFile(file) as archive:
         backend = dict(
@@ -63,8 +66,9 @@ def read_state_location_from_plan(file: Path) -> dict[str, str]:
 
 
 def read_state_location_from_dir(folder: Path, environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the selected workspace, and the backend that `terraform init` has configured. Unset
-    values are omitted.
+    """Returns the selected workspace, and the backend that `terraform init` has configured.
+
+    Unset values are omitted.
     """
     data = folder / environment.get("TF_DATA_DIR", ".terraform")
     found = {"workspace": environment.get("TF_WORKSPACE", "")}

@@ -1,5 +1,4 @@
-"""Notifies an address when somebody adds it to, or removes it from, the Secret of notification
-addresses.
+"""Notifies an address when somebody adds it to the notification Secret, or removes it.
 
 So a team sees at once that an address works, and nobody can silence an address secretly.
 """

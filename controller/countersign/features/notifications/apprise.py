@@ -85,8 +85,9 @@ class AppriseSender:
 
 
 def _has_unescaped_credentials(url: str, host: str | None) -> bool:
-    """Whether the username or password contains an unescaped URL delimiter (RFC 3986, section 3.2).
-    apprise would then treat part of the password as the `host`.
+    """Returns whether the username or password contains an unescaped URL delimiter.
+
+    apprise would then treat part of the password as the `host` (RFC 3986, section 3.2).
     """
     rest = url.partition("://")[2]
     login, at, _ = re.split("[/?#]", rest, maxsplit=1)[0].rpartition("@")

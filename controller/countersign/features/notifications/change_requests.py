@@ -38,9 +38,7 @@ _CONFIRMATION_GRACE: Final = timedelta(minutes=10)
 An agent that uses their credentials may be waiting for them to confirm without reading.
 """
 _OVERDUE: Final = timedelta(hours=1)
-"""If sending has not succeeded after this time, the request's status says who has not been notified
-yet.
-"""
+"""If sending takes this long, the request's status says who has not been notified yet."""
 _MAX_OUTCOME_AGE: Final = timedelta(minutes=5)
 """People who were never notified of a request are only notified of its outcome within this time.
 
@@ -56,8 +54,9 @@ class _PendingNotification:
 
 
 class RequestNotificationReconciler:
-    """Sends notifications about change requests. It runs after `ChangeRequestReconciler`, whose
-    status it reads.
+    """Sends notifications about change requests.
+
+    It runs after `ChangeRequestReconciler`, whose status it reads.
     """
 
     def __init__(
@@ -77,9 +76,7 @@ class RequestNotificationReconciler:
         self._last_recipients: Recipients | None = None
 
     def handle_request_event(self, event: str, document: JsonObject) -> None:
-        """Mark a change request as changed after a watch event, and save the agent's reason from
-        its annotation.
-        """
+        """Marks a change request as changed, and saves the agent's reason from its annotation."""
         name = get_name(document)
         self._reasons.pop(name, None)
         self._changed.add(name)
@@ -89,8 +86,9 @@ class RequestNotificationReconciler:
             self._reasons[name] = reason
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Queue and send the notifications that are due, and record who was notified. Raises
-        ApiError.
+        """Queues and sends the notifications that are due, and records who was notified.
+
+        Raises ApiError.
         """
         now, recipients = self._clock.now(), self._get_recipients()
         changed = (
@@ -123,8 +121,10 @@ class RequestNotificationReconciler:
     def _queue_notification(
         self, request: ChangeRequest, snapshot: Snapshot, recipients: Recipients, now: datetime
     ) -> None:
-        """Queue one notification for each stage of a request: to the eligible reviewers, and after
-        the decision also to the requester and the sponsors.
+        """Queues one notification for each stage of a request.
+
+        It goes to the eligible reviewers, and after the decision also to the requester and the
+        sponsors.
         """
         name = request.meta.name
         status = self._statuses.get_cached_status("changerequests", name, request.meta.uid)
@@ -201,8 +201,10 @@ def _select_reviewers_to_notify(
 
 
 def _is_pending_or_just_decided(status: JsonObject, now: datetime) -> bool:
-    """Whether people who were never notified of the request should be: it is pending, or was
-    decided just now. An expired request needs no notification.
+    """Returns whether to notify people who were never notified of the request.
+
+    That is the case if it is pending, or was decided just now. An expired request needs no
+    notification.
     """
     outcome = read_change_request_progress(status).outcome
     since = read_condition(status, "Settled").last_transition_time

@@ -37,7 +37,9 @@ _MAX_CHANGES_LISTED: Final = 5  # The maximum number of changes listed for one r
 def build_request_notification(
     request: ChangeRequest, status: JsonObject, agent_reason: str, now: datetime, page: str = ""
 ) -> Notification:
-    """`agent_reason` is the reason that the agent gave, or "". `page` is the host of the web UI where
+    """Builds the notification for a change request's current outcome.
+
+    `agent_reason` is the reason that the agent gave, or "". `page` is the host of the web UI where
     reviewers approve with passkeys, or "".
     """
     what, link = escape_markup(_describe_request(request)), _format_ui_link(request, page)
@@ -79,7 +81,9 @@ def build_request_notification(
 
 
 def build_unconfirmed_change_notification(request: ChangeRequest, ui_host: str) -> Notification:
-    """Goes to the person whose identity made the request, and to the other recipients if the
+    """Builds the notification that a person has not confirmed their own change.
+
+    It goes to the person whose identity made the request, and to the other recipients if the
     request is made repeatedly.
     """
     lines = [
@@ -97,7 +101,7 @@ def build_unconfirmed_change_notification(request: ChangeRequest, ui_host: str) 
 def build_key_was_used_notification(
     approval: Approval, request: ChangeRequest, ui_host: str
 ) -> Notification:
-    """Notifies a reviewer that their key has signed a decision.
+    """Builds the notification that tells a reviewer that their key has signed a decision.
 
     Only an approval can still be stopped by that reviewer, because nobody can reject their own
     change.
@@ -169,9 +173,10 @@ def _format_request_details(details: Iterable[Fact]) -> list[str]:
 
 
 def _describe_executed_deletion(request: ChangeRequest) -> str:
-    """An approved deletion also covers scaling to zero, and releasing a load balancer's address.
+    """Returns the words with which the title of an executed deletion begins.
 
-    The status does not say which of these happened.
+    An approved deletion also covers scaling to zero, and releasing a load balancer's address. The
+    status does not say which of these happened.
     """
     if request.target.kind in SCALABLE_KINDS and request.change.replicas is None:
         return "Deleted or scaled to zero"
@@ -183,8 +188,10 @@ def _describe_executed_deletion(request: ChangeRequest) -> str:
 
 
 def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
-    """Each warning has its own line, so that a long one cannot push another out. They come before
-    the changes, behind which an agent could hide them.
+    """Returns the facts that the notification of a pending request shows.
+
+    Each warning has its own line, so that a long one cannot push another out. The warnings come
+    before the changes, behind which an agent could hide them.
     """
     changes = describe_changes(request)
     listed = _join_truncated(["".join(line) for line in changes.lines])

@@ -1,4 +1,4 @@
-"""Adds the reconcilers that send notifications to the operator."""
+"""Extends the operator with the reconcilers that send notifications."""
 
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

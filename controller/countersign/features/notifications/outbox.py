@@ -17,17 +17,20 @@ from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Notification, NotificationSender
 
 BATCH_WINDOW: Final = timedelta(seconds=10)
-"""How long the first notification waits for others to be batched with it. An agent needs about this
-long to annotate its reason.
+"""How long the first notification waits for others to be batched with it.
+
+An agent needs about this long to annotate its reason.
 """
 MIN_SEND_INTERVAL: Final = timedelta(seconds=30)
-"""The minimum time between two messages to one URL. Notifications that arrive in between are
-batched into the next message.
+"""The minimum time between a successful message to one URL and the next message.
+
+Notifications that arrive in between are batched into the next message.
 """
 MAX_BACKOFF: Final = timedelta(minutes=5)
 RETRY_PERIOD: Final = timedelta(days=1)
-"""How long to retry a notification to a failing URL. This equals the default lifetime of a pending
-change request.
+"""How long to retry a notification to a failing URL.
+
+This equals the default lifetime of a pending change request.
 """
 
 _log = logging.getLogger(__name__)
@@ -35,8 +38,10 @@ _log = logging.getLogger(__name__)
 
 @dataclass(eq=False, slots=True)
 class Delivery:
-    """A queued notification. `pending` is empty once delivery to each address has succeeded or was
-    given up.
+    """A queued notification.
+
+    `pending` is empty once the delivery to each address has succeeded, was given up, or was
+    cancelled.
     """
 
     notification: Notification
@@ -53,9 +58,7 @@ class Delivery:
 
 @dataclass(slots=True)
 class _UrlSendState:
-    """The state of one URL: when it may get the next message, and the batch that is being sent to
-    it.
-    """
+    """When one URL may get the next message, and the batch that is being sent to it."""
 
     next_send_at: datetime
     failures: int = 0
@@ -66,7 +69,8 @@ class _UrlSendState:
 class Outbox:
     """Queues one notification per topic; a newer one replaces the older.
 
-    The queue therefore never holds more notifications than there are change requests.
+    The queue therefore holds at most one notification for each change request, Approval, changed
+    address or other topic.
     """
 
     def __init__(
@@ -91,8 +95,9 @@ class Outbox:
         return delivery
 
     def cancel_delivery(self, delivery: Delivery) -> bool:
-        """Cancels a delivery. Returns False if it has already reached an address, or is being sent
-        now.
+        """Cancels a delivery.
+
+        Returns False, and cancels nothing, if it has already reached an address or is being sent.
         """
         if delivery.reached or any(
             line.sending and delivery in line.batch for line in self._lines.values()

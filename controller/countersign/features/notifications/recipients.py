@@ -1,5 +1,7 @@
-"""The recipients of notifications, read from a mounted Secret: a directory with one file of URLs
-per recipient name (docs/administration/notify-reviewers.md).
+"""Reads the recipients of notifications from a mounted Secret.
+
+The Secret is a directory with one file of URLs per recipient name
+(docs/administration/notify-reviewers.md).
 """
 
 import re
@@ -24,8 +26,9 @@ _MAIL_URL: Final = re.compile(
 
 @dataclass(frozen=True, slots=True, order=True)
 class Address:
-    """A notification URL and the name of its recipient. Never print `url`: it may contain a
-    password.
+    """A notification URL and the name of its recipient.
+
+    Never print `url`: it may contain a password.
     """
 
     name: str
@@ -34,8 +37,9 @@ class Address:
 
 @dataclass(frozen=True, slots=True)
 class Recipients:
-    """Notification addresses by recipient name. `errors` has a message for each line that is not a
-    valid address.
+    """Notification addresses by recipient name.
+
+    `errors` has a message for each line that is not a valid address.
     """
 
     entries: Mapping[str, frozenset[Address]] = field(default_factory=dict)
@@ -45,9 +49,7 @@ class Recipients:
         return frozenset().union(*self.entries.values())
 
     def find_reviewer_addresses(self, reviewer: Reviewer) -> frozenset[Address]:
-        """All addresses that reach this reviewer: their own, those of their teams, and those listed
-        under `everyone`.
-        """
+        """Returns the reviewer's own addresses, those of their teams, and those of `everyone`."""
         usernames = (_INVALID_KEY_CHARS.sub("_", each) for each in reviewer.usernames)
         return self._find_addresses_by_name(
             [

@@ -30,8 +30,9 @@ _MAX_APPROVAL_AGE: Final = timedelta(minutes=5)
 
 
 class ApprovalNotificationReconciler:
-    """Puts a notification for each new Approval into the outbox, which
-    `RequestNotificationReconciler` sends.
+    """Puts a notification for each new Approval into the outbox.
+
+    `RequestNotificationReconciler` flushes the outbox.
     """
 
     def __init__(
@@ -57,8 +58,9 @@ class ApprovalNotificationReconciler:
                 self._new[approval.meta.name] = approval.change_request
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Notify the reviewer of each new Approval, and update their `status.lastSigned`. It tries
-        all, and then raises the last ApiError.
+        """Notifies the reviewer of each new Approval, and updates their `status.lastSigned`.
+
+        It tries all Approvals, and then raises the last ApiError, if there was one.
         """
         now, new = self._clock.now(), self._new
         self._new = {}

@@ -54,8 +54,10 @@ _EXIT_UNKNOWN: Final = 2
 
 
 def posture_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: no agent has a direct bypass. 1: at least one has. 2: the posture could not be
-    determined.
+    """Prints each agent's bypasses, and returns the exit status.
+
+    The status is 0 if no direct bypass was found, 1 if at least one agent has one, and 2 if the
+    check could not be run.
     """
     parser = build_command_parser(
         "posture",
@@ -114,10 +116,10 @@ def posture_command(arguments: Sequence[str]) -> int:
 def assess_agents_for_rbac_bypasses(
     exported_objects: JsonObject, *, required_kinds: Sequence[str] = _RBAC_KINDS
 ) -> Mapping[str, Posture]:
-    """The posture of each agent in a List printed by kubectl.
+    """Returns the posture of each agent in a List printed by kubectl.
 
-    Raises ValueError if a required kind is missing, and MalformedObjectError if one of our custom resources is
-    malformed.
+    Raises ValueError if a required kind is missing, and MalformedObjectError if one of our custom
+    resources is malformed.
     """
     found: dict[str, list[Any]] = {}
     for each in get_list(exported_objects, "items"):

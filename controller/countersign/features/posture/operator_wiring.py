@@ -1,4 +1,4 @@
-"""Adds the reconciler that reports each agent's bypasses to the operator."""
+"""Extends the operator with the reconciler that reports each agent's bypasses."""
 
 from countersign.api.types import Mode
 from countersign.cache.informer import get_collection_path

@@ -1,8 +1,7 @@
-"""Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events
-(docs/security/check-for-bypasses.md).
+"""Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events.
 
-It runs after each change of identities or of their roles and bindings, and once a minute, since other
-authorizers do not announce changes.
+It runs after each change of identities or of their roles and bindings, and once a minute, since
+other authorizers do not announce changes. See docs/security/check-for-bypasses.md.
 """
 
 import asyncio
@@ -46,10 +45,10 @@ DEBOUNCE: Final = 2.0
 _MAX_CONCURRENT_REVIEWS: Final = 8
 _MAX_USERS_PER_AGENT: Final = 12
 _MAX_RECHECKS_PER_PASS: Final = 100
-"""How many agents are rechecked with SubjectAccessReviews in one pass, the least recently checked
-first.
+"""How many agents are rechecked with SubjectAccessReviews in one pass.
 
-The limit keeps a thousand agents from overloading the API server.
+The least recently checked come first. The limit keeps a thousand agents from overloading the API
+server.
 """
 _MAX_MESSAGE_LENGTH: Final = 1000
 _PLURAL: Final = "agentidentities"
@@ -74,8 +73,9 @@ class _AccessReviewResults:
     checked_at: float
     """Monotonic seconds."""
     rechecked: bool
-    """Whether the reviews were repeated. Right after an RBAC change, the authorizers' answers may
-    be stale.
+    """Whether the reviews were repeated.
+
+    Right after an RBAC change, the authorizers' answers may be stale.
     """
 
 
@@ -205,8 +205,9 @@ class PostureReconciler:
         posture_context: PostureContext,
         answers: Mapping[RbacRequest, bool] | None = None,
     ) -> Posture:
-        """Assess the agent only if an input changed, since it takes some milliseconds for each
-        agent.
+        """Returns the agent's posture, and computes it again only if an input changed.
+
+        Computing it takes some milliseconds for each agent.
         """
         place, known = (
             (identity.meta.name, answers is None),
@@ -224,8 +225,9 @@ class PostureReconciler:
     async def _run_access_reviews(
         self, users: Sequence[UserInfo], requests: Sequence[RbacRequest]
     ) -> Mapping[RbacRequest, bool]:
-        """Send the SubjectAccessReviews. The agent is allowed a request if any of its users is.
-        Raises ApiError.
+        """Sends the SubjectAccessReviews, and returns whether the agent is allowed each request.
+
+        The agent is allowed a request if any of its users is. Raises ApiError.
         """
         answers: dict[RbacRequest, bool] = {}
         for user in users:
@@ -239,7 +241,9 @@ class PostureReconciler:
         return answers
 
     async def _is_allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """Send each SubjectAccessReview only once in a pass, since several agents share users, such
+        """Returns whether the authorizers allow the user this request.
+
+        Each SubjectAccessReview is sent only once in a pass, since several agents share users, such
         as the anonymous one. Raises ApiError.
         """
         key = (user.username, user.groups, str(user.extra), request)

@@ -1,7 +1,6 @@
-"""The web UI in which reviewers read change requests, and approve them with a passkey
-(docs/administration/set-up-web-ui.md).
+"""The web UI in which reviewers read change requests, and approve them with a passkey.
 
-It makes no admission decisions.
+It makes no admission decisions. See docs/administration/set-up-web-ui.md.
 """
 
 import logging
@@ -89,8 +88,9 @@ def create_web_ui_app(
     views = PageRenderer(cache, clock, host)
 
     def identify_viewer(request: Request) -> str | None:
-        """The name of the signed-in Reviewer, "" for somebody at a forwarded port, or None for
-        anybody else.
+        """Returns the name of the signed-in Reviewer.
+
+        Returns "" for somebody at a forwarded port, and None for anybody else.
         """
         if request.state.local:
             return ""
@@ -146,8 +146,9 @@ def create_web_ui_app(
     async def get_request_states(
         request: Request, name: Annotated[list[str], Query(max_length=MAX_REQUESTS_PER_SIGNATURE)]
     ) -> Response:
-        """Return the state of some change requests. An open page polls this every second, so it
-        answers from the cache.
+        """Returns the state of some change requests.
+
+        An open page polls this every second, so it answers from the cache.
         """
         me = identify_viewer(request)
         return (
@@ -158,10 +159,10 @@ def create_web_ui_app(
 
     @app.get("/registered")
     async def is_passkey_registered(fingerprint: _Search) -> Response:
-        """Say whether a passkey is registered, for a browser that has created one and cannot sign
-        in yet.
+        """Says whether a passkey is registered and has not expired.
 
-        The response does not say whose passkey it is.
+        A browser asks this after it has created a passkey, while it cannot sign in yet. The
+        response does not say whose passkey it is.
         """
         return JSONResponse(
             any(
@@ -269,8 +270,9 @@ def create_web_ui_app(
 
 
 def _add_exception_handlers(app: FastAPI, views: PageRenderer) -> None:
-    """Add the handlers that show people a message with a remedy. The API server's own error text
-    goes only to the log.
+    """Adds the handlers that show people a message with a remedy.
+
+    The API server's own error text goes only to the log.
     """
 
     @app.exception_handler(CountersignError)
@@ -290,7 +292,7 @@ def _add_exception_handlers(app: FastAPI, views: PageRenderer) -> None:
 
     @app.exception_handler(HTTPException)
     async def handle_unknown_path(request: Request, error: HTTPException) -> Response:
-        """Answer a request for a path that does not exist.
+        """Answers an HTTP error of FastAPI's own, such as for a path that does not exist.
 
         Browsers, which accept HTML, get a page; programs get FastAPI's JSON.
         """

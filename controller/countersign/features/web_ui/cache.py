@@ -1,5 +1,7 @@
-"""The web UI's cache, filled from watches: a summary of each change request, more detail for
-pending ones, and the passkeys that may sign in.
+"""The web UI's cache, which watches fill.
+
+It holds a summary of each change request, more detail for pending ones, and the passkeys that may
+sign in.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -24,7 +26,7 @@ from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_pub
 T = TypeVar("T")
 
 _MAX_CHANGE_LINES: Final = 2
-"""Of a change, in the inbox."""
+"""How many lines of a change are cached for the inbox."""
 
 
 class RequestSummary(NamedTuple):
@@ -80,8 +82,9 @@ class RequestFilter(NamedTuple):
     def matches(
         self, request_summary: RequestSummary, username_aliases: Collection[str] = ()
     ) -> bool:
-        """Whether the request passes this filter. `username_aliases` are the person's other names, in lower
-        case.
+        """Returns whether the request passes this filter.
+
+        `username_aliases` are the person's other names, in lower case.
         """
         people = (request_summary.username, *request_summary.sponsors, *request_summary.approvers)
         return (
@@ -99,8 +102,9 @@ class RequestFilter(NamedTuple):
 
 
 class WebUiCache:
-    """Caches change requests and reviewers' passkeys. It is not thread-safe, so use it from one
-    event loop.
+    """Caches change requests and reviewers' passkeys.
+
+    It is not thread-safe, so use it from one event loop.
     """
 
     def __init__(self, host: str, cluster: str = "") -> None:
@@ -222,9 +226,11 @@ def _build_request_summary(request: RequestView) -> RequestSummary:
 
 
 def _drop_fields_not_shown_in_inbox(request: RequestView) -> RequestView:
-    """The statement and the reviewers' names take most of a request's memory.
+    """Returns the request without the statement and most lines of the change, to save memory.
 
-    For a Countersign resource, every line decides whether it can be part of a batch.
+    The statement and the reviewers' names take most of a request's memory, so requests share equal
+    lists of names. For a Countersign resource all lines stay, because each decides whether the
+    request can be part of a batch.
     """
     lines = request.change_lines
     if not request.target.is_countersign_resource:

@@ -1,5 +1,6 @@
-"""`kubectl countersign page`: serves the web UI on a local port, for users who may port-forward to
-Countersign's pods.
+"""`kubectl countersign page` serves the web UI read-only on a local port.
+
+The user needs the permission to port-forward to Countersign's pods.
 """
 
 import re

@@ -21,8 +21,9 @@ _PRIME: Final = 2**256 - 2**224 + 2**192 + 2**96 - 1
 
 
 def recover_public_keys(assertion: PasskeyAssertion) -> Sequence[bytes]:
-    """Return the two candidate P-256 points, uncompressed as in an SSH key's wire format. Return
-    none if the assertion has no well-formed signature.
+    """Returns the two candidate P-256 points, uncompressed as in an SSH key's wire format.
+
+    The list is empty if the assertion has no well-formed signature.
     """
     signed = assertion.authenticator_data + sha256(assertion.client_data).digest()
     digest = int.from_bytes(sha256(signed).digest(), "big")
@@ -49,8 +50,9 @@ def _decompress_point(x: bytes) -> ec.EllipticCurvePublicKey:
 
 
 def _add_points(point: ec.EllipticCurvePublicNumbers, x: int, y: int) -> bytes:
-    """Add two curve points. Raises ValueError if they have the same x, which never happens for a
-    real passkey's signature.
+    """Adds two curve points.
+
+    Raises ValueError if they have the same x, which never happens for a real passkey's signature.
     """
     slope = (y - point.y) * pow(x - point.x, -1, _PRIME)
     third = (slope * slope - point.x - x) % _PRIME

@@ -1,5 +1,4 @@
-"""The checks that every request to the web UI must pass, and the security headers of every
-response.
+"""Checks every request to the web UI, and adds the security headers to every response.
 
 The web UI shows what reviewers sign, so it is worth attacking.
 """
@@ -16,9 +15,10 @@ from countersign.kube.api import Clock
 MAX_REQUEST_BYTES: Final = 64 * 1024
 """The size limit of one request body. It fits 100 request names and a comment."""
 _RATE_PER_SECOND: Final = 10
-"""How many signatures per second all users together may send, on average.
+"""How many POST requests per second all users together may send, on average.
 
-Verifying one takes a millisecond at most.
+The limit covers every method except GET and HEAD. Such a request carries at most one signature, and
+verifying one takes a millisecond at most.
 """
 _BURST: Final = 50
 

@@ -73,5 +73,5 @@ def read_static_file(name: str) -> bytes:
 
 @cache
 def _format_static_url(name: str) -> str:
-    """With a digest, so that browsers cache a file until it changes."""
+    """Returns a static file's URL with a digest, so that browsers cache it until it changes."""
     return f"/static/{name}?{hashlib.sha256(read_static_file(name)).hexdigest()[:12]}"

@@ -25,8 +25,9 @@ from countersign.signatures.ssh_signature import (
 from countersign.signatures.ssh_wire import WireFault
 
 SIGN_IN_NAMESPACE: Final = f"sign-in@{GROUP}"
-"""Sign-ins have their own signature namespace, so that a sign-in signature can never be used as an
-approval.
+"""The signature namespace of sign-ins.
+
+They have their own, so that a sign-in signature can never be used as an approval.
 """
 
 SESSION_LIFETIME: Final = timedelta(days=30)
@@ -46,8 +47,9 @@ def build_sign_in_challenge(host: str, timestamp: str) -> bytes:
 def create_session_cookie(
     cache: WebUiCache, host: str, timestamp: str, assertion: PasskeyAssertion, now: datetime
 ) -> str:
-    """Return the session cookie for the reviewer who signed the challenge. Return "" if no
-    registered passkey signed it, or if it is too old.
+    """Returns the session cookie for the reviewer who signed the challenge.
+
+    Returns "" if no valid registered passkey signed it, or if its time is too far from `now`.
     """
     try:
         if not abs(now - parse_time(timestamp)) <= _CHALLENGE_LIFETIME:
@@ -116,7 +118,10 @@ def build_signature_if_passkey_matches(
 def _is_valid_sign_in(
     key: PublicKey, host: str, timestamp: str, assertion: PasskeyAssertion
 ) -> bool:
-    """Verify a sign-in signature. Cached, since a browser sends the same cookie with each request."""
+    """Verifies a sign-in signature.
+
+    The result is cached, since a browser sends the same cookie with each request.
+    """
     return bool(
         _build_sshsig_if_assertion_valid(
             key, build_sign_in_text(host, timestamp), SIGN_IN_NAMESPACE, assertion

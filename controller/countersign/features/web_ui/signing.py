@@ -56,8 +56,9 @@ def build_text_to_sign(requests: Sequence[JsonObject]) -> str:
 def _build_text_to_sign_and_checksum_lines(
     requests: Sequence[JsonObject], *, as_list: bool = False
 ) -> tuple[str, Sequence[str]]:
-    """The text to sign and, if there are several requests, the list's lines, which each Approval
-    must carry.
+    """Returns the text to sign and, if it is a list, its lines, which each Approval must carry.
+
+    The text is a list if there are several requests, or if `as_list` is set.
     """
     statements = [render_verified_text_to_sign(request) for request in requests]
     if len(requests) == 1 and not as_list:
@@ -80,7 +81,10 @@ def build_webauthn_challenge_for_verdict(
 
 
 def _check_requests_can_be_batched(change_requests: Sequence[JsonObject]) -> None:
-    """Raises SigningError. The operator may have read a target's labels after the page was opened."""
+    """Raises SigningError if the target of any request may be production.
+
+    The operator may have read a target's labels after the page was opened.
+    """
     for request in map(parse_change_request_view, change_requests):
         if may_be_production(request):
             raise SigningError(
@@ -94,8 +98,10 @@ class ApprovalSubmitter:
         self._api, self._cache, self._clock = api, cache, clock
 
     async def fetch_requests(self, names: Sequence[str]) -> Sequence[JsonObject]:
-        """Read the change requests from the API server. Raises SigningError if one no longer
-        exists, or ApiError.
+        """Reads the change requests from the API server.
+
+        Raises SigningError if a name is invalid or a request does not exist, and ApiError if a read
+        fails for another reason.
         """
         # validate the change request names, since each becomes part of an API path
         if not all(map(_VALID_NAME.fullmatch, names)):

@@ -65,7 +65,10 @@ class EndedRequestsQuery(BaseModel):
 
 
 class _Inbox(NamedTuple):
-    """The pending requests as one reviewer sees them, the most severe first."""
+    """The pending requests as one reviewer sees them, the most severe first.
+
+    In `mine`, the changes that the reviewer can confirm as their own come before all others.
+    """
 
     mine: Sequence[RequestView]
     batches: Sequence[Sequence[RequestView]]
@@ -83,7 +86,11 @@ class _InboxRow(NamedTuple):
 
 
 class PageRenderer:
-    """`me` is the Reviewer who is signed in, or "" for read-only access."""
+    """Renders the pages of the web UI.
+
+    `viewer`, which the templates call `me`, is the Reviewer who is signed in, or "" for read-only
+    access.
+    """
 
     def __init__(self, cache: WebUiCache, clock: Clock, host: str) -> None:
         self._cache, self._clock = cache, clock
@@ -93,7 +100,11 @@ class PageRenderer:
         self._templates = create_jinja_environment(host)
 
     def render_template(self, template: str, status: int = 200, **parts: Any) -> Response:
-        """Without `me`, the visitor is a stranger, who does not learn the cluster's name."""
+        """Renders one template as an HTML response.
+
+        Without `me` in `parts`, the visitor is not signed in, and does not learn the cluster's
+        name.
+        """
         may_read = "me" in parts
         cluster = self._cache.cluster if may_read else ""
         page = self._templates.get_template(template)
@@ -203,8 +214,10 @@ class PageRenderer:
         }
 
     def build_request_states(self, viewer: str, names: Sequence[str]) -> JsonObject:
-        """For each request that still exists: its resourceVersion, its message, and whether this
-        reviewer can still approve it or reject it.
+        """Returns the state of each request that still exists.
+
+        The state has the resourceVersion, the message, whether the request is pending without this
+        reviewer's approval, and whether it can still be rejected.
         """
         return {
             entry.name: {
@@ -240,8 +253,10 @@ def _describe_state_for_viewer(request: RequestSummary, viewer: str) -> str:
 
 
 def _must_reviewer_type_target_name(request: RequestView, now: datetime) -> bool:
-    """One tap is easier than a typed command, so the web UI also asks for a namespace that only
-    looks empty.
+    """Returns whether the reviewer must type the target's name to approve in the web UI.
+
+    One tap is easier than a typed command, so the web UI also asks for the name of a namespace that
+    only looks empty.
     """
     return must_reviewer_type_target_name(request, now) or may_namespace_contain_only_secrets(
         request
