@@ -1,1 +1,1 @@
-"""Settings and wiring of the webhook and the operator, and the list of optional features."""
+"""Wires the webhook, the operator and the plugin together, and lists the optional features."""

@@ -1,5 +1,7 @@
-"""`countersign webhook`, `countersign operator` and `countersign serve-page`: the commands that
-Countersign's pods run, configured by COUNTERSIGN_* environment variables.
+"""The commands that Countersign's pods run.
+
+They are `countersign webhook`, `countersign operator` and `countersign serve-page`. The
+COUNTERSIGN_* environment variables configure them.
 """
 
 import argparse
@@ -52,7 +54,9 @@ def page_command(arguments: Sequence[str]) -> int:
 def _load_settings(
     process_name: str, arguments: Sequence[str], *, default_listen_address: str
 ) -> "Settings | None":
-    """Reads the settings and configures logging. If the settings are invalid, prints why to stderr
+    """Reads the settings and configures logging.
+
+    If the settings are invalid, or enable a feature that this build lacks, it prints why to stderr
     and returns None.
     """
     argparse.ArgumentParser(

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 Hook = Literal[
     # hook that extends the webhook: WebhookContext -> WebhookExtension (webhook/extension.py)
     "webhook",
-    # hook that extends the operator: OperatorContext -> OperatorExtension (operator/extension.py)
+    # hook that extends the operator: (OperatorContext, AdmissionCompiler) -> OperatorExtension
+    # (operator/extension.py)
     "operator",
     "web_ui",  # hook that runs the web UI for `countersign serve-page`: Settings -> exit status
     "cluster_check",  # hook that gives `doctor` findings about the cluster, from ClusterObjects

@@ -21,8 +21,10 @@ _log = logging.getLogger(__name__)
 
 
 def run_operator(settings: Settings) -> int:
-    """Run until SIGTERM. Return exit status 0 after a clean shutdown, or 1 if the Lease was lost or
-    a component failed.
+    """Runs the operator until SIGTERM, and returns the exit status.
+
+    The status is 0 after a clean shutdown. It is 1 if the Lease was lost, a component failed, or
+    Countersign is being uninstalled.
     """
     return asyncio.run(_run_and_clean_up(settings))
 

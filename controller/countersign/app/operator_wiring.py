@@ -247,8 +247,9 @@ def _build_change_request_reconcilers(
 def _build_agent_suspension_loop(
     operator_context: OperatorContext, notify: Callable[[str, Notification], object]
 ) -> ReconcileLoop:
-    """Suspensions get their own loop, since it polls the API server while a suspension begins or
-    ends.
+    """Builds the reconcile loop for suspensions.
+
+    They get their own loop, since it polls the API server while a suspension begins or ends.
     """
     woken = asyncio.Event()
     operator_context.watches.add_listener(

@@ -1,5 +1,6 @@
-"""`countersign selftest [--within SECONDS]`: tests with a temporary agent whether deleting a
-namespace is denied.
+"""Tests with a temporary agent whether deleting a namespace is denied.
+
+The command is `countersign selftest [--within SECONDS]`.
 
 `helm test` runs it, with the permissions in templates/tests/selftest.yaml. At the end, it deletes
 the objects that it created. If that would require approval (`default` protects from Everyone), it
@@ -61,8 +62,12 @@ class SelfTestResult:
 
 
 def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) -> int:
-    """Exit status 0: the deletion was denied (in Audit mode: recorded). 1: it was not denied. 2:
-    the test could not run.
+    """Runs the self-test, and returns the exit status.
+
+    - 0: The deletion was denied, or in Audit mode recorded.
+    - 1: It was not denied, or the environment `default` is missing or does not cover the test's
+      namespace.
+    - 2: An error kept the test from running.
     """
     parser = argparse.ArgumentParser(
         prog="countersign selftest",
@@ -86,8 +91,10 @@ def selftest_command(arguments: Sequence[str], environment: Mapping[str, str] = 
 
 
 async def _run_selftest(environment: Mapping[str, str], timeout_seconds: float) -> SelfTestResult:
-    """Runs the test with the pod's credentials, or with those in COUNTERSIGN_API_SERVER and related
-    variables. Raises SettingsError and ApiError.
+    """Runs the test with the pod's credentials.
+
+    COUNTERSIGN_API_SERVER and related variables can name other credentials. Raises SettingsError
+    and ApiError.
     """
     from countersign.config.settings import SettingsError, read_api_connection  # noqa: PLC0415  # Imported lazily: `--help` must work without the optional server dependencies
 

@@ -1,9 +1,10 @@
-"""The operator's built-in certificate authority (CA), which issues the webhook's certificate unless
-an external issuer does.
+"""The operator's built-in certificate authority (CA).
+
+It issues the webhook's certificate unless an external issuer does.
 
 Only the operator can read the Secret with the CA's key. The CA is valid for ten years, because API
-servers may have it in a file (docs/security/authorizer.md). Certificates are valid for 90 days, and renewed
-after 60.
+servers may have it in a file (docs/security/authorizer.md). Certificates are valid for 90 days, and
+renewed after 60.
 """
 
 from collections.abc import Sequence
@@ -45,10 +46,10 @@ class SelfSignedAuthority:
     async def ensure_certificate(
         self, now: datetime, owner_references: Sequence[JsonObject]
     ) -> JsonObject:
-        """Returns the webhook's Secret, after renewing its certificate if that is missing, invalid
-        or about to expire.
+        """Returns the webhook's Secret.
 
-        Raises ApiError.
+        It first renews the certificate if that is missing, invalid or about to expire. Raises
+        ApiError.
         """
         authority = await self._ensure_ca(now, owner_references)
         secret = await self._read_secret(TLS_SECRET)

@@ -147,11 +147,12 @@ class ServingCertificate:
             self._fault = str(error)
 
     async def _is_trusted_by_api_servers(self, key_pair: TlsKeyPair) -> bool:
-        """Whether all API servers trust the key pair. Raises ApiError, and UnusableCertificateError
-        if none does.
+        """Returns whether all API servers trust the key pair.
 
         Each API server learns of a new CA at a different time. If the CA bundle has only one CA,
         there is nothing to wait for.
+
+        Raises ApiError. Raises UnusableCertificateError if no API server trusts the pair.
         """
         authorities = await read_ca_bundle(self._api)
         verify_certificate_chain(
@@ -164,8 +165,10 @@ class ServingCertificate:
 
 
 def _build_tls_context(key_pair: TlsKeyPair, client_authorities: str) -> ssl.SSLContext:
-    """Python loads a certificate chain only from a file, and the file system may be read-only, so
-    this uses an in-memory file. Raises UnusableCertificateError.
+    """Builds a TLS context that serves the key pair.
+
+    Python loads a certificate chain only from a file, and the file system may be read-only, so this
+    uses an in-memory file. Raises UnusableCertificateError.
     """
     context = _build_base_tls_context(client_authorities)
     descriptor = os.memfd_create("serving-certificate")
@@ -199,8 +202,9 @@ WEBHOOK_CONFIGURATION_PATH: Final = (
 
 
 async def read_ca_bundle(api: Api) -> tuple[x509.Certificate, ...]:
-    """The CA bundle of the webhook configuration, which is the same in every webhook; empty if it
-    is missing or invalid. Raises ApiError.
+    """Returns the CA bundle of the webhook configuration, which is the same in every webhook.
+
+    The result is empty if the bundle is missing or invalid. Raises ApiError.
     """
     try:
         webhooks = get_list(await api.get(WEBHOOK_CONFIGURATION_PATH), "webhooks")

@@ -1,5 +1,6 @@
-"""Validates the webhook's certificate as an API server does. The module does no I/O, and takes the
-time as an argument.
+"""Validates the webhook's certificate as an API server does.
+
+The module does no I/O, and takes the time as an argument.
 """
 
 import base64
@@ -32,8 +33,9 @@ class UnusableCertificateError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class TlsKeyPair:
-    """The content of a kubernetes.io/tls Secret: a certificate with its intermediates, its private
-    key, and its CA certificates.
+    """The content of a kubernetes.io/tls Secret.
+
+    It has a certificate with its intermediates, its private key, and its CA certificates.
     """
 
     certificates: tuple[x509.Certificate, ...]
@@ -78,9 +80,9 @@ class TlsKeyPair:
 
 
 def parse_certificates(encoded: str, name: str) -> tuple[x509.Certificate, ...]:
-    """Parses one or more certificates from base64-encoded PEM. `name` is their key in the Secret.
+    """Parses one or more certificates from base64-encoded PEM.
 
-    Raises UnusableCertificateError.
+    `name` is the field that holds them, for the error message. Raises UnusableCertificateError.
     """
     try:
         return tuple(x509.load_pem_x509_certificates(base64.b64decode(encoded)))
@@ -96,8 +98,9 @@ def encode_pem_bundle(certificates: Iterable[x509.Certificate]) -> bytes:
 def verify_certificate_chain(
     key_pair: TlsKeyPair, authorities: Sequence[x509.Certificate], host: str, now: datetime
 ) -> Sequence[x509.Certificate]:
-    """Returns the chain from the certificate to its CA, if an API server that calls `host` would
-    accept it. Otherwise raises UnusableCertificateError.
+    """Returns the chain from the certificate to its CA.
+
+    Raises UnusableCertificateError if an API server that calls `host` would not accept it.
     """
     certificate, *between = key_pair.certificates
     builder = (

@@ -221,7 +221,11 @@ _HttpsUrl = Annotated[str, PlainValidator(_parse_https_url)]
 
 
 class Settings(BaseSettings):
-    """Each field is read from the environment variable COUNTERSIGN_<FIELD>. Create it with `load_settings`."""
+    """The settings of a process, which `load_settings` creates.
+
+    Each field is read from the environment variable COUNTERSIGN_<FIELD>, unless it names another in
+    `validation_alias`.
+    """
 
     model_config = SettingsConfigDict(
         alias_generator=lambda field: f"COUNTERSIGN_{field.upper()}",
@@ -340,8 +344,9 @@ class Settings(BaseSettings):
 
     @property
     def page(self) -> WebUiConfig | None:
-        """The configuration of the web UI, in which reviewers approve with passkeys. None if it is
-        disabled.
+        """The configuration of the web UI, in which reviewers approve with passkeys.
+
+        It is None if the web UI is disabled.
         """
         if not self.page_host:
             return None
@@ -365,8 +370,9 @@ class Settings(BaseSettings):
 
 
 def load_settings(environment: Mapping[str, str], *, default_listen: str) -> Settings:
-    """Parse the `COUNTERSIGN_*` variables. `default_listen` is the default HOST:PORT. Raises a
-    SettingsError that lists every problem.
+    """Parses the `COUNTERSIGN_*` variables.
+
+    `default_listen` is the default HOST:PORT. Raises a SettingsError that lists every problem.
     """
     for name, instead in _OBSOLETE_VARIABLES.items():
         if environment.get(f"COUNTERSIGN_{name}"):
@@ -398,10 +404,9 @@ def _describe_error(error: ErrorDetails) -> str:
 
 
 def read_api_connection(environment: Mapping[str, str]) -> tuple[str, Path, Path] | None:
-    """Return the API server's URL, CA file and token file, or None if no server is configured and
-    this is not a pod.
+    """Returns the API server's URL, CA file and token file.
 
-    Raises SettingsError.
+    Returns None if no server is configured and this is not a pod. Raises SettingsError.
     """
     server = environment.get("COUNTERSIGN_API_SERVER") or _get_in_cluster_api_url(environment)
     if server is None:

@@ -148,7 +148,10 @@ def decode_review_header(start: bytes) -> Request | None:
 
 
 def check_utf8(body: bytes) -> None:
-    """Raise ValueError if the body is not UTF-8. The decoder does not check fields that it skips."""
+    """Raises ValueError if the body is not UTF-8.
+
+    The decoder does not check the fields that it skips.
+    """
     if not body.isascii():
         body.decode()
 

@@ -94,8 +94,8 @@ register_url_convertor("subpath", _SubpathConvertor())
 class ReviewRoute(APIRoute):
     """A route that checks the caller and the limits before its endpoint runs.
 
-    It also answers below its path: the webhook's URLs end in advice for agents, which the API server
-    prints when it gets no answer. Every HTTP method gets the same checks and error messages.
+    It also answers below its path: the webhook's URLs end in advice for agents, which the API
+    server prints when it gets no answer. Every HTTP method gets the same checks and error messages.
 
     An endpoint raises InvalidReviewError for a body that it cannot answer.
     """

@@ -34,8 +34,9 @@ _CANCEL_COMMAND: Final = f"""kubectl patch protectedenvironments.{GROUP} {DEFAUL
 
 
 class BreakGlassReconciler:
-    """Reports changes of the break-glass state between reconcile passes. After a restart, it
-    reports the current state again.
+    """Reports changes of the break-glass state between reconcile passes.
+
+    After a restart, it reports the current state again.
     """
 
     def __init__(
@@ -46,8 +47,9 @@ class BreakGlassReconciler:
         metrics: OperatorMetrics,
         notify_all: Callable[[Notification], object],
     ) -> None:
-        """`notify_all` sends a notification to all addresses, since people have only minutes to
-        object to break-glass.
+        """`notify_all` sends a notification to all addresses.
+
+        All of them get it, since people have only minutes to object to break-glass.
         """
         self._clock = clock
         self._records = log

@@ -1,15 +1,12 @@
-"""Rotates the CA bundle so that the API servers trust a new certificate before the webhook serves
-it.
+"""Rotates the CA bundle, so that API servers trust a certificate before the webhook serves it.
 
 The operator, cert-manager or the platform team writes the certificate to one Secret. Then:
 
 1. The operator adds the new certificate's CA to the CA bundle of the webhook configuration.
-
 2. Each replica sees it there and serves the new certificate half a minute later
-(certificates/serving.py).
-
+   (certificates/serving.py).
 3. The operator removes the previous CA after ten minutes. A replica that still serves the old
-certificate has not reached the API server since then, so it is not ready.
+   certificate has not reached the API server since then, so it is not ready.
 
 An invalid certificate in the Secret changes nothing.
 """
@@ -47,8 +44,8 @@ _log = logging.getLogger(__name__)
 class CertificateRotator:
     """Maintains the webhook's certificate and the CA bundle that API servers verify it with.
 
-    `name` is the host name with which the API server calls the webhook. The built-in CA is None if
-    an external issuer writes the Secret.
+    `name` is the host name with which the API server calls the webhook. `issuer` is the built-in
+    CA, or None if an external issuer writes the Secret.
     """
 
     def __init__(
@@ -80,10 +77,9 @@ class CertificateRotator:
         )
 
     async def ensure_ca_bundle(self) -> bytes | None:
-        """Returns the CA bundle (PEM) for the API servers, or None while Countersign is being
-        uninstalled.
+        """Returns the CA bundle (PEM) for the API servers.
 
-        Raises ApiError.
+        Returns None while Countersign is being uninstalled. Raises ApiError.
         """
         references = await self._owner.fetch_owner_references()
         if not references:

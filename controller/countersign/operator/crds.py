@@ -25,7 +25,7 @@ _log = logging.getLogger(__name__)
 
 
 class CrdReconciler:
-    """Makes the cluster's CRDs match those in this image. It checks them again every ten seconds."""
+    """Makes the cluster's CRDs match those in this image, and checks them every ten seconds."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
@@ -43,8 +43,10 @@ class CrdReconciler:
             self._in_sync_until = now + _RECHECK_INTERVAL
 
     async def _sync_crd(self, desired_crd: dict[str, Any]) -> bool:
-        """Create or update one CRD. Return False if the caller must check it again, because it was
-        just updated or somebody else wrote it at the same time.
+        """Creates or updates one CRD.
+
+        Returns False if the caller must check it again, because it was just updated or somebody
+        else wrote it at the same time.
         """
         name = str(desired_crd["metadata"]["name"])
         try:
@@ -76,10 +78,9 @@ class CrdReconciler:
         return False
 
     async def _release_managed_fields(self, live_crd: JsonObject) -> bool:
-        """Remove the managedFields entries that came from updates, since they would make Helm's
-        apply conflict.
+        """Removes the managedFields entries that came from updates.
 
-        Return False if the caller must check the CRD again.
+        They would make Helm's apply conflict. Returns False if the caller must check the CRD again.
         """
         owners = get_list(live_crd, "metadata", "managedFields")
         remaining = [

@@ -1,6 +1,7 @@
 """How an optional feature plugs into the operator's process.
 
-A feature provides `extend_operator(OperatorContext, AdmissionCompiler) -> OperatorExtension`.
+A feature provides a function `(OperatorContext, AdmissionCompiler) -> OperatorExtension`, which
+app/features.py lists as its hook `operator`.
 """
 
 from collections.abc import Callable, Coroutine, Sequence

@@ -74,8 +74,10 @@ class LeaderElector:
         _log.info("holding the lease %s as %s", self._name, self._identity)
 
     async def keep_renewing(self) -> None:
-        """Renew the Lease forever. Raises LeaseLostError after RENEW_DEADLINE seconds without
-        success, or when another process holds it.
+        """Renews the Lease forever.
+
+        Raises LeaseLostError after RENEW_DEADLINE seconds without success, or when another process
+        holds the Lease.
         """
         renewed = self._clock.monotonic()
         while True:

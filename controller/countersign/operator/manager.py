@@ -58,8 +58,9 @@ class ReconcileLoop:
         *,
         definitions: CrdUpdater | None = None,
     ) -> None:
-        """`definitions` updates the CRDs. Each pass runs it first, since nothing else works without
-        them.
+        """`definitions` updates the CRDs.
+
+        Each pass runs it first, since nothing else works without them.
         """
         self._name = name
         self._state = state

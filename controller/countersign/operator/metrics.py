@@ -171,8 +171,9 @@ class OperatorMetrics:
         self._failing.set(count)
 
     def count_reconcile(self, loop: str, *, succeeded: bool, timestamp: float) -> None:
-        """Counts one run of a reconcile loop. The last-success metric reports the loop whose last
-        success is the oldest.
+        """Counts one run of a reconcile loop.
+
+        The last-success metric reports the loop whose last success is the oldest.
         """
         self._rounds.labels("done" if succeeded else "failed").inc()
         self._succeeded[loop] = timestamp if succeeded else self._succeeded.get(loop, 0.0)

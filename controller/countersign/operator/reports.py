@@ -1,5 +1,7 @@
-"""The types that the operator reports with: conditions, status updates, Events, log records and
-notifications, and the Protocol that sends notifications.
+"""The types that the operator reports with.
+
+They are conditions, status updates, Events, log records and notifications. The Protocol that sends
+notifications is here too.
 """
 
 import logging
@@ -30,8 +32,9 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class StatusReport:
-    """The desired status of one of our custom resources. `fields` are the status fields other than
-    conditions and observedGeneration.
+    """The desired status of one of our custom resources.
+
+    `fields` are the status fields other than conditions and observedGeneration.
     """
 
     plural: str

@@ -51,8 +51,10 @@ class StatusWriter:
         self._seen[plural][name] = (uid, render_canonical_json(status).encode())
 
     async def write_status(self, status_update: StatusReport) -> bool:
-        """Writes the status if it changed. Returns False if it did not, or if the object no longer
-        exists. Raises ApiError.
+        """Writes the status if it changed.
+
+        Returns False if it did not change, or if the object was deleted, recreated or changed
+        concurrently. Raises ApiError.
 
         Conditions that the report does not mention are preserved, because several reconcilers
         report on one object.

@@ -1,4 +1,4 @@
-"""Deletes the expired segments of the stored decision log, and reports whether it is being stored."""
+"""Deletes the stored decision log's expired segments, and reports whether it is being stored."""
 
 from datetime import datetime, timedelta
 from http import HTTPStatus
@@ -42,8 +42,9 @@ class LogExpiryReconciler:
                     raise
 
     async def _delete_expired(self, share: Share, now: datetime) -> int:
-        """Deletes from the oldest segment on, so that the chain never has a gap. Returns how many
-        segments it has deleted.
+        """Deletes up to _MAX_DELETIONS expired segments, and returns how many it has deleted.
+
+        It begins with the oldest segment, so that the chain never has a gap.
         """
         documents = await list_segment_metadata(self._api, share)
         if not documents:
@@ -62,7 +63,10 @@ class LogExpiryReconciler:
         return deleted
 
     async def _read(self, metadata: JsonObject) -> Segment | None:
-        """Returns None for a damaged segment, which stays as evidence until the ring reuses its slot."""
+        """Returns the segment, or None if it is damaged.
+
+        A damaged segment stays as evidence until the ring reuses its slot.
+        """
         document = await self._api.get(f"{COLLECTION}/{get_name(metadata)}")
         try:
             return parse_segment(document)

@@ -54,8 +54,9 @@ _MAX_LISTED_NAMES: Final = 10
 
 
 class SuspensionReconciler:
-    """Reconciles the suspensions of AgentIdentities. `notify` sends a notification about a topic to
-    all addresses.
+    """Reconciles the suspensions of AgentIdentities.
+
+    `notify` sends a notification about a topic to all addresses.
     """
 
     def __init__(
@@ -86,8 +87,9 @@ class SuspensionReconciler:
         """The agents that this process has seen with a suspension."""
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Check and report each suspension. Return when to check again while one is still loading.
-        Raises ApiError.
+        """Checks and reports each suspension.
+
+        Returns when to check again while one is still loading. Raises ApiError.
         """
         concerned = self._find_identities_with_suspension(snapshot)
         # Update the change requests' conditions first: once an agent's suspension is removed, the
@@ -167,8 +169,10 @@ class SuspensionReconciler:
     async def _report_suspension_started_or_ended(
         self, identity: AgentIdentity, cluster_name: str
     ) -> None:
-        """Report an AgentIdentity once the API server enforces its suspension, or has stopped
-        enforcing one that ended.
+        """Reports that an AgentIdentity's suspension has started or ended.
+
+        Call it once the API server enforces the suspension, or has stopped enforcing one that
+        ended.
         """
         if identity.suspension is not None:
             await self._write_suspended_condition(
@@ -213,8 +217,9 @@ class SuspensionReconciler:
         message: str,
         cluster: str,
     ) -> None:
-        """Write a decision log record, an Event and a notification. Agents that were suspended by
-        one command share a notification.
+        """Writes a decision log record, an Event and a notification.
+
+        Agents that were suspended by one command share a notification.
         """
         meta = identity.meta
         if self._latest.get(meta.name) == (suspension.id, state):
@@ -247,8 +252,10 @@ class SuspensionReconciler:
     async def _mark_requests_of_suspended_agents(
         self, snapshot: Snapshot, identities: Mapping[str, AgentIdentity]
     ) -> None:
-        """Set a condition on the open change requests of suspended agents, and on those that
-        would resume one, so that reviewers see the suspension. Remove it afterwards.
+        """Sets a condition on open change requests, so that reviewers see an agent's suspension.
+
+        The requests of a suspended agent get it, and so do those that would resume one. The
+        condition is removed once the suspension or the request has ended.
         """
         for request in tuple(snapshot.requests.values()) if identities else ():
             names = request.requester.agents

@@ -1,5 +1,6 @@
-"""Truncates a status to the limits in its CRD's schema, because the API server rejects the whole
-status if a single value is too long.
+"""Truncates a status to the limits in its CRD's schema.
+
+The API server rejects the whole status if a single value is too long.
 """
 
 from collections.abc import Mapping
@@ -21,7 +22,10 @@ def truncate_status(plural: str, status: JsonObject) -> JsonObject:
 
 @cache
 def _load_status_schemas() -> Mapping[str, Any]:
-    """The status schema of each custom resource. Cached, because pydantic is slow to generate them."""
+    """Returns the status schema of each custom resource.
+
+    The result is cached, because pydantic is slow to generate the schemas.
+    """
     specs = [manifest["spec"] for manifest in build_crds()]
     return {
         spec["names"]["plural"]: spec["versions"][0]["schema"]["openAPIV3Schema"]["properties"][

@@ -1,5 +1,6 @@
-"""Sets the `InForce` conditions to Unknown when Countersign is uninstalled, since its CRDs and all
-their objects stay.
+"""Sets the `InForce` conditions to Unknown when Countersign is uninstalled.
+
+Its CRDs and all their objects stay, so the conditions would otherwise be out of date.
 
 The operator must do this quickly. Helm deletes the operator's RoleBinding first, and milliseconds
 later the operator has no permissions.
@@ -40,8 +41,9 @@ class UninstallHandler:
             self._gone.set()
 
     async def run(self) -> None:
-        """Wait until the RoleBinding is deleted, then write all conditions concurrently. Writes
-        that arrive after the permissions are gone are lost.
+        """Waits until the RoleBinding is deleted, then writes all conditions concurrently.
+
+        Writes that arrive after the permissions are gone are lost.
         """
         await self._gone.wait()
         snapshot = self._state.snapshot()

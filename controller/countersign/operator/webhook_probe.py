@@ -60,10 +60,10 @@ def _find_log_failure(warnings: Collection[str]) -> str:
 
 
 class WebhookHealthReconciler:
-    """Monitors whether the webhook is reachable. `run` probes forever, and `reconcile` reports
-    changes.
+    """Monitors whether the webhook is reachable.
 
-    `namespace` is Countersign's own. `wake` starts a reconcile pass.
+    `run` probes forever, and `reconcile` reports changes. `namespace` is Countersign's own. `wake`
+    starts a reconcile pass.
     """
 
     def __init__(
@@ -102,8 +102,9 @@ class WebhookHealthReconciler:
             await self.probe_webhook()
 
     async def probe_webhook(self) -> None:
-        """Probe once. A failure of the API server itself is ignored, since it says nothing about
-        the webhook.
+        """Probes the webhook once.
+
+        A failure of the API server itself is ignored, since it says nothing about the webhook.
         """
         try:
             warnings = await self._api.collect_dry_run_warnings(_PATH, timeout=_TIMEOUT)
@@ -149,8 +150,9 @@ class WebhookHealthReconciler:
         )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Report when the webhook becomes unreachable or reachable. The first result after a
-        restart does not count as a change.
+        """Reports when the webhook becomes unreachable or reachable.
+
+        The first result after a restart does not count as a change.
         """
         now, default = self.condition, snapshot.default_environment
         self._metrics.set_webhook_unreachable(not now.holds)

@@ -25,8 +25,9 @@ _COUNTERSIGN_DENIAL: Final = re.compile(
 
 
 def explain_approval_denial(api_error: str) -> str:
-    """Return the message for a reviewer whose Approval the API server denied. It is Countersign's
-    own wording, never a raw technical error.
+    """Returns the message for a reviewer whose Approval the API server denied.
+
+    It is Countersign's own wording, never a raw technical error.
     """
     ours = _COUNTERSIGN_DENIAL.search(api_error)
     return (
@@ -44,8 +45,9 @@ def build_approval(
     signature: str,
     lines: Sequence[str] = (),
 ) -> Json:
-    """Return an Approval manifest. `lines` are the lines of the signed list, if the signature
-    covers several change requests.
+    """Returns an Approval manifest.
+
+    `lines` are the lines of the signed list, if the signature covers several change requests.
     """
     return {
         "apiVersion": API_VERSION,
@@ -63,18 +65,19 @@ def build_approval(
 
 
 def add_name_suffix(approval: Json) -> Json:
-    """Return the Approval with a hash appended to its name, for when another Approval already has
-    the usual name.
+    """Returns the Approval with a hash appended to its name.
+
+    Use it when another Approval already has the usual name.
     """
     name = f"{approval['metadata']['name']}-{_compute_short_hash(approval['spec']['signature'])}"
     return {**approval, "metadata": {"name": _truncate_name(name)}}
 
 
 def render_verified_text_to_sign(change_request: JsonObject) -> str:
-    """Render the statement from the change request's fields, so that reviewers sign exactly what
-    they were shown.
+    """Renders the statement from the change request's fields.
 
-    Raises CountersignError if it differs from `spec.statement`, or a field is unknown.
+    This way, reviewers sign exactly what they were shown. Raises CountersignError if the result
+    differs from `spec.statement`, or a field is unknown.
     """
     from countersign.api.v1alpha1 import parse_change_request  # noqa: PLC0415  # imported lazily: this import takes longer than most commands
     from countersign.signatures.statement import render_text_to_sign  # noqa: PLC0415  # imported lazily: this import takes longer than most commands

@@ -1,5 +1,6 @@
-"""Batches: several change requests that a reviewer reads as one list, and covers with one
-signature.
+"""Groups change requests into batches, and describes them.
+
+A reviewer reads a batch as one list, and covers it with one signature.
 """
 
 from collections import Counter

@@ -47,8 +47,9 @@ def join_truncated(names: Sequence[str], most: int = 20, separator: str = ", ") 
 
 
 def format_data_loss_counts(losses: Mapping[str, int]) -> str:
-    """Format the counts of `spec.losses`, such as "2 volumes, 1 load balancer". Return "" if
-    nothing is lost.
+    """Formats the counts of `spec.losses`, such as "2 volumes, 1 load balancer".
+
+    Returns "" if nothing is lost.
     """
     words = (("volumes", "volume"), ("loadBalancers", "load balancer"))
     return ", ".join(

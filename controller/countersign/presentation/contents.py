@@ -56,8 +56,10 @@ def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
 
 
 def may_namespace_contain_only_secrets(change_request: RequestView) -> bool:
-    """Whether somebody else's namespace looks empty. Then all that it holds is what Countersign
-    cannot list, such as the only copy of a key.
+    """Returns whether the request deletes somebody else's namespace that looks empty.
+
+    Apart from ConfigMaps, such a namespace holds only what Countersign cannot list, such as the
+    only copy of a key.
     """
     return (
         change_request.is_deletion

@@ -1,9 +1,13 @@
 """The facts that decide a review, in the order in which every interface shows them.
 
-1. Warnings.  2. Usage and origin.  3. What is deleted or changed.  4. Who asks, and why.
+1. How to undo the deletion, if it was executed and can be restored.
+2. Warnings.
+3. Usage and origin.
+4. What is deleted or changed.
+5. Who asks, why, and what else they tried.
 
-A phone shows `list_key_facts_for_reviewer` without scrolling. Warnings come before the lines of a change, since
-an agent could hide them behind many lines.
+A phone shows `list_key_facts_for_reviewer` without scrolling. Warnings come before the lines of a
+change, since an agent could hide them behind many lines.
 """
 
 from datetime import datetime

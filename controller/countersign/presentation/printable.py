@@ -7,8 +7,9 @@ _UNPRINTABLE_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", 
 
 
 def sanitize_for_display(text: str) -> str:
-    """Replace control characters, escapes and bidirectional overrides, which a terminal would
-    interpret. Line feeds are preserved.
+    """Replaces control characters, escapes and bidirectional overrides.
+
+    A terminal would interpret them. Line feeds are preserved.
     """
     if text.isprintable():  # fast path for ordinary text
         return text
@@ -21,7 +22,9 @@ def sanitize_for_display(text: str) -> str:
 
 
 def sanitize_line(text: str) -> str:
-    """Also replace line feeds. Names of roles and bindings may contain them, and could otherwise
-    start a line that looks like our own output.
+    """Replaces what `sanitize_for_display` does, and also line feeds.
+
+    Names of roles and bindings may contain line feeds, and could otherwise start a line that looks
+    like our own output.
     """
     return sanitize_for_display(text).replace("\n", "\N{REPLACEMENT CHARACTER}")

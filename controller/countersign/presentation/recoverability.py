@@ -165,8 +165,9 @@ def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, 
 
 
 def spares_deployed_objects(change_request: RequestView) -> bool:
-    """Whether the target is an Argo CD Application without a finalizer. For any other Application,
-    the operator lists what it has deployed as lost.
+    """Returns whether the target is an Argo CD Application without a finalizer.
+
+    For any other Application, the operator lists what it has deployed as lost.
     """
     target = change_request.target
     retention = change_request.retention

@@ -206,8 +206,10 @@ class RequestView(NamedTuple):
         return [name for name in self.eligible_reviewers or () if name not in approvers]
 
     def is_eligible(self, reviewer: str) -> bool:
-        """The status lists 1,023 names in alphabetical order, then "and 7 more", which may include
-        any later name.
+        """Returns whether this Reviewer may approve the request, as far as the status shows.
+
+        A truncated status lists 1,023 names in alphabetical order, then an entry such as
+        "and 7 more", which may include any later name.
         """
         names = self.eligible_reviewers or ()
         return reviewer in names or (len(names) > 1 and " " in names[-1] and reviewer > names[-2])
@@ -216,7 +218,7 @@ class RequestView(NamedTuple):
         return self.is_eligible(reviewer) and reviewer not in self.approvers
 
     def awaits_self_confirmation_by(self, reviewer: str) -> bool:
-        """Whether this Reviewer is the requester, and can confirm the change with a hardware key."""
+        """Returns whether this Reviewer is the requester, and can confirm with a hardware key."""
         return bool(reviewer) and self.confirmer == reviewer
 
 

@@ -1,5 +1,6 @@
-"""How severe a change request is: its place in a list, and whether a reviewer must type the name of
-its target.
+"""Rates how severe a change request is.
+
+The severity decides its place in a list, and whether a reviewer must type the name of its target.
 """
 
 from collections.abc import Iterable
@@ -22,7 +23,9 @@ def get_usage_state(request: RequestView) -> UsageState | None:
 
 
 def must_reviewer_type_target_name(change_request: RequestView, now: datetime) -> bool:
-    """Whether the target is protected from people, looks like production, was relabelled by an
+    """Returns whether a reviewer must type the target's name to approve the request.
+
+    That is so if the target is protected from people, looks like production, was relabelled by an
     agent, is in use, or cannot be restored. What is unknown counts as yes.
     """
     recoverability = assess_recoverability(change_request, now)

@@ -5,8 +5,10 @@ from typing import NamedTuple, TypeAlias
 
 
 class Alert(str):
-    """A few words in red: irreversible, in use, production, hidden from the reviewer, or granting
-    access or removing protection.
+    """A few words in red.
+
+    They mark what is irreversible, in use, production or hidden from the reviewer, and what grants
+    access or removes protection.
     """
 
     __slots__ = ()

@@ -1,5 +1,7 @@
-"""Records in a change request's status whether reviewers were ever told that its objects can be
-restored. If they were, the deletion begins only after a dry-run write to the history has succeeded.
+"""Records whether reviewers were ever told that a change request's objects can be restored.
+
+The record is a condition in the request's status. If they were told so, the deletion begins only
+after a dry-run write to the history has succeeded.
 """
 
 from collections.abc import Iterable
@@ -13,10 +15,10 @@ from countersign.operator.reports import Condition
 def build_history_writable_conditions(
     status: JsonObject, write_error: str
 ) -> tuple[Condition, ...]:
-    """Build the condition that says whether the history is writable for a change request. `status`
-    is its status as last written.
+    """Builds the condition that says whether the history is writable for a change request.
 
-    A request during which no dry-run write ever failed has no such condition.
+    `status` is the request's status as last written. A request during which no dry-run write ever
+    failed has no such condition.
     """
     before = read_condition(status, HISTORY_WRITABLE)
     if not write_error:

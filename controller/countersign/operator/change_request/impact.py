@@ -1,7 +1,8 @@
-"""Finds out what a deletion would destroy: how many objects, the names and sizes of its data, and
-whether it is in use.
+"""Finds out what a deletion would destroy.
 
-Reviewers read this in the status of a change request, so they need no permissions in the namespace.
+It counts the objects, reads the names and sizes of the data, and checks whether the target is in
+use. Reviewers read this in the status of a change request, so they need no permissions in the
+namespace.
 """
 
 import asyncio
@@ -96,8 +97,9 @@ _Loss = tuple[float, Loss, str]
 
 
 class ImpactAnalyzer:
-    """Reads the impact of a deletion from the API server. Every method except `build_review_status`
-    raises CountersignError if a read fails.
+    """Reads the impact of a deletion from the API server.
+
+    Every public method except `build_review_status` raises CountersignError if a read fails.
     """
 
     def __init__(
@@ -333,8 +335,9 @@ class ImpactAnalyzer:
         return usage
 
     async def _read_workloads_and_routes(self, namespace: str) -> NamespaceUsage:
-        """Read a namespace's workloads, Services and Ingresses. Only the few fields that show usage
-        are kept in memory.
+        """Reads a namespace's workloads, Services and Ingresses.
+
+        Only the few fields that show usage are kept in memory.
         """
 
         async def list_summaries(plural: str, summarize: Callable[[JsonObject], T]) -> list[T]:
@@ -461,7 +464,10 @@ def _describe_volume_as_data_loss(volume: JsonObject) -> _Loss:
 
 
 def _has_retain_reclaim_policy(volume: JsonObject) -> bool:
-    """Whether the volume's own policy is Retain. Countersign's Retain ends, so it does not count."""
+    """Returns whether the volume's own reclaim policy is Retain.
+
+    A Retain that Countersign has set does not count, because it is temporary.
+    """
     if get_string(volume, "spec", "persistentVolumeReclaimPolicy") != RETAIN:
         return False
     return parse_volume(volume).original_policy == RETAIN

@@ -1,6 +1,11 @@
 """Writes the status of change requests (impact, losses, approvals, outcome), and deletes old ones.
 
-The webhook reads only `Executed` from this status, which closes a request for a creation or update.
+The webhook counts the Approvals itself. From this status it reads how a request has ended:
+
+- the outcome `Executed`, which closes a request for a creation or update;
+- the condition that says that the change was undone;
+- the reason and the time of an expiry.
+
 Operator and webhook both use `decision/quorum.py`, so they agree.
 """
 
@@ -155,8 +160,7 @@ class ChangeRequestReconciler:
         )
 
     def handle_custom_resource_event(self, event: str, document: JsonObject) -> None:
-        """Record the digests from a watch event on an AgentIdentity, Reviewer or
-        ProtectedEnvironment.
+        """Records the digests from a watch event on an AgentIdentity, Reviewer or environment.
 
         They show that a change was executed, even if somebody changes the object again at once.
         """
@@ -234,7 +238,7 @@ class ChangeRequestReconciler:
         return min((rest.until for rest in self._requeues.values()), default=None)
 
     async def _requeue_if_history_health_changed(self, snapshot: Snapshot) -> None:
-        """Requeue each request whose status is out of date about whether the history is writable."""
+        """Requeues each request whose status is wrong about whether the history is writable."""
         self._reported_writable = {
             name: was_writable
             for name, was_writable in self._reported_writable.items()
@@ -365,8 +369,9 @@ class ChangeRequestReconciler:
     def _explain_if_approval_not_needed(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> str:
-        """Why the request no longer needs approval, or "". Always "" for a new request, since our
-        cache may be older than the request.
+        """Returns why the request no longer needs approval, or "".
+
+        For a new request it always returns "", since our cache may be older than the request.
         """
         if request.meta.created is None or now - request.meta.created < _POLL_INTERVAL:
             return ""
@@ -433,9 +438,10 @@ class ChangeRequestReconciler:
     async def _compute_impact_status_fields(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> JsonObject:
-        """The fields of the status that `copy_deletion_impact_fields` names, which are computed once.
+        """Computes the fields of the status that `copy_deletion_impact_fields` names.
 
-        Empty if the cluster cannot be read now: then try again later.
+        They are computed once for each request. Returns no fields if the cluster cannot be read
+        now, so that a later pass tries again.
         """
         if request.operation != "DELETE":
             return {"impact": {}, "losses": []}
@@ -468,7 +474,8 @@ class ChangeRequestReconciler:
     ) -> TargetObservation:
         """Find out whether the change was executed.
 
-        Namespaces are known from watches; other targets are polled.
+        A namespace that is to be deleted is read only if the cache shows that it has changed or is
+        gone. Other targets are polled, unless a watch event has already shown the change.
         """
         written = self._observed_digests.get(request.change.new)
         if (
@@ -548,8 +555,9 @@ class ChangeRequestReconciler:
 def _collect_inputs_of_request_state(
     request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[object, ...]:
-    """Everything that a request's state depends on, apart from identities, reviewers, environments
-    and the time.
+    """Returns the inputs that a request's state depends on.
+
+    The state also depends on identities, reviewers, environments and the time, which are left out.
     """
     namespace = request.target.namespace or request.target.name
     return (
@@ -560,8 +568,10 @@ def _collect_inputs_of_request_state(
 
 
 def proves_initial_reviewer_setup_ended(request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether this request must be kept as proof that reviewer registration is closed, because the
-    environment `default` does not say so yet. Registration never reopens.
+    """Returns whether this request must be kept as proof that reviewer registration is closed.
+
+    Registration never reopens, so the proof is needed until the environment `default` says that it
+    is closed.
     """
     default = snapshot.default_environment
     if default is not None and default.registration is Registration.CLOSED:
@@ -576,8 +586,10 @@ def proves_initial_reviewer_setup_ended(request: ChangeRequest, snapshot: Snapsh
 def compute_cleanup_time(
     request: ChangeRequest, approvals: Iterable[Approval], cleanup_settings: CleanupSettings
 ) -> datetime:
-    """When the request may be deleted: `keep_ended` after its expiry, and after the cool-off that
-    follows a rejection.
+    """Returns when the request may be deleted.
+
+    That is `keep_ended` after its expiry, or after the end of a rejection's cool-off if that is
+    later.
     """
     ends = [request.expires_at]
     ends += [

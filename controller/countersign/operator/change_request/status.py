@@ -1,4 +1,4 @@
-"""Computes the status of a change request: its state or outcome, who has approved it, and who can."""
+"""Computes a change request's status: its state or outcome, who has approved it, and who can."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -56,8 +56,9 @@ class TargetObservation:
 def check_if_target_changed_or_deleted(
     live_object: JsonObject | None, request: ChangeRequest
 ) -> TargetObservation:
-    """Find out from the live object whether the change was executed, or the target has changed or
-    is gone.
+    """Finds out from the live object what has happened to the target.
+
+    The change may have been executed, or the target may have changed or be gone.
     """
     same = live_object is not None and get_uid(live_object) == request.target.uid
     match request.operation:
@@ -95,8 +96,10 @@ def check_if_target_changed_or_deleted(
 
 
 def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: ChangeRequest) -> bool:
-    """Whether an update has happened that counts as the deletion: the workload was scaled to zero,
-    or the Service lost its load balancer (docs/reference/decision-rules.md).
+    """Returns whether an update has happened that counts as the deletion.
+
+    Either the workload was scaled to zero, or the Service lost its load balancer
+    (docs/reference/decision-rules.md).
     """
     if request.target.kind in SCALABLE_KINDS:
         # Older versions filed a scale to zero as a deletion request without `replicas`.
@@ -143,8 +146,14 @@ def determine_change_request_outcome(
     approvers: tuple[str, ...],
     why_approval_unneeded: str = "",
 ) -> RequestOutcome:
-    """Determine a request's outcome. The first of these decides: it was executed after reaching its
-    quorum; its target is gone; the state of its approvals.
+    """Determines a request's outcome.
+
+    The first of these that applies decides:
+
+    1. It was rejected.
+    2. It was executed after reaching its quorum.
+    3. Its target is gone.
+    4. Otherwise, the state of its approvals decides.
 
     `why_approval_unneeded` says why it no longer needs approval, or is "".
     """

@@ -207,8 +207,9 @@ class NamespaceUsage:
         )
 
     def get_secret_usage(self, name: str) -> TargetUsage:
-        """Report which pods use a Secret. Programs also read Secrets through the API, so one is
-        never reported as unused.
+        """Reports which pods use a Secret.
+
+        Programs also read Secrets through the API, so a Secret is never reported as unused.
         """
         users = [each for each in self.workloads if each.active and name in each.secrets]
         return (

@@ -1,5 +1,6 @@
-"""Writes Countersign's admission objects (policies, bindings and webhook configurations), and
-restores them immediately when somebody changes them.
+"""Writes Countersign's admission objects, and restores them at once when somebody changes them.
+
+The admission objects are the policies, their bindings and the webhook configurations.
 
 The API server's response to a write is the object's expected state, including defaults. A watch
 event that shows anything else is an attack or an accident, so the writer first restores the object
@@ -78,11 +79,11 @@ RepairCallback = Callable[[Repair], None]
 
 @dataclass(frozen=True, slots=True)
 class _LastWrite:
-    """An admission object as the operator last wrote it: its significant fields, and the
-    resourceVersion that the write produced.
+    """An admission object as the operator last wrote it.
 
-    `previous_state` is its state before that write. `checked_version` is the newest earlier
-    resourceVersion that has been checked for tampering.
+    `state` has its significant fields, and `version` is the resourceVersion that the write
+    produced. `previous_state` is its state before that write. `checked_version` is the newest
+    earlier resourceVersion that has been checked for tampering.
     """
 
     guard: AdmissionObject
@@ -108,9 +109,7 @@ class _LastWrite:
         )
 
     def overwrote_foreign_change(self, document: JsonObject) -> bool:
-        """Whether the operator's last write overwrote a change that somebody else had made just
-        before it.
-        """
+        """Returns whether this write overwrote a change that somebody else made just before it."""
         return self.checked_version < _parse_resource_version(
             document
         ) < self.version and strip_server_managed_fields(document) not in (
@@ -119,9 +118,7 @@ class _LastWrite:
         )
 
     def is_expected_watch_event(self, event: str, document: JsonObject) -> bool:
-        """Whether a watch event shows the object in its desired state, or in a version from before
-        the operator's last write.
-        """
+        """Returns whether a watch event shows the desired state, or a version up to this write."""
         return event != "DELETED" and (
             strip_server_managed_fields(document) == self.state
             or 0 < _parse_resource_version(document) <= self.version
@@ -170,12 +167,13 @@ class AdmissionObjectWriter:
             )
 
     async def apply_admission_objects(self, admission_objects: Sequence[AdmissionObject]) -> None:
-        """Write the desired admission objects, the last of which must be the webhook configuration,
-        and delete obsolete ones.
+        """Writes the desired admission objects, and deletes obsolete ones.
 
-        It tries every object, and then raises the first ApiError. The mutating webhook configuration
-        is optional, so its error only goes into `labelling_error`. Raises CannotDecideError while
-        the objects are not being watched.
+        The last of `admission_objects` must be the webhook configuration.
+
+        It tries every object, and then raises the first ApiError. The mutating webhook
+        configuration is optional, so its error only goes into `labelling_error`. Raises
+        CannotDecideError while the objects are not being watched.
         """
         *others, configuration = admission_objects
         semaphore = asyncio.Semaphore(_MAX_CONCURRENT_WRITES)
@@ -300,8 +298,10 @@ class AdmissionObjectWriter:
     async def _apply_if_changed(
         self, desired_object: AdmissionObject, semaphore: asyncio.Semaphore
     ) -> ApiError | None:
-        """Write the object if it has changed. An error is returned rather than raised, so that one
-        blocked object does not block the others.
+        """Writes the object if it has changed.
+
+        An error is returned rather than raised, so that one blocked object does not block the
+        others.
         """
         async with semaphore, self._locks[desired_object.path]:
             if self._needs_write(desired_object):
@@ -443,8 +443,9 @@ class AdmissionObjectWriter:
         )
 
     async def _apply_with_retry(self, desired_object: AdmissionObject) -> None:
-        """Write a changed admission object, retrying while the loaded policies reject its
-        structure. Raises ApiError.
+        """Writes a changed object, and retries while the loaded policies reject its structure.
+
+        Raises ApiError.
         """
         for attempt in range(1, _POLICY_LOAD_ATTEMPTS + 1):
             try:
@@ -491,8 +492,9 @@ class AdmissionObjectWriter:
     async def _create_or_patch(
         self, desired_object: AdmissionObject, *, exists: bool
     ) -> JsonObject:
-        """Overwrite the object regardless of its state. The patch has no resourceVersion, since
-        controllers update the status concurrently.
+        """Overwrites the object regardless of its state.
+
+        The patch has no resourceVersion, since controllers update the status concurrently.
         """
         for _ in range(_CONFLICT_ATTEMPTS):
             try:
@@ -569,8 +571,9 @@ class AdmissionObjectWriter:
 
 
 def _build_restore_patch(desired_object: AdmissionObject) -> list[JsonObject]:
-    """Return a JSON patch that sets the object to its desired state. An `add` operation replaces
-    any existing value.
+    """Returns a JSON patch that sets the object to its desired state.
+
+    An `add` operation replaces any existing value.
     """
     metadata = {
         "labels": desired_object.body["metadata"]["labels"],
@@ -601,8 +604,9 @@ def strip_server_managed_fields(document: JsonObject) -> JsonObject:
 
 
 def _parse_resource_version(document: JsonObject) -> int:
-    """Return the resourceVersion as a number, which increases within one kind (KEP-5504). Return 0,
-    meaning unknown, if it is not numeric.
+    """Returns the resourceVersion as a number, which increases within one kind (KEP-5504).
+
+    Returns 0, which means unknown, if it is not numeric.
     """
     written = get_string(document, "metadata", "resourceVersion")
     return int(written) if written.isdecimal() else 0

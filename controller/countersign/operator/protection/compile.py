@@ -1,5 +1,6 @@
-"""Compiles AgentIdentities and environments into all the admission policies and webhook
-configuration that the operator maintains.
+"""Compiles AgentIdentities and environments into the admission objects.
+
+These are all the admission policies and webhook configurations that the operator maintains.
 
 Some make deletions require approval, some prevent privilege escalation by agents, and those from
 policies/self_protection keep anybody from removing the others.
@@ -66,8 +67,9 @@ def build_admission_objects(
     reviewers: Sequence[Reviewer] = (),
     privileged_accounts: PrivilegedAccounts = BASELINE_PRIVILEGED_ACCOUNTS,
 ) -> tuple[AdmissionObject, ...]:
-    """Build all admission objects that the operator maintains. The last one is the webhook
-    configuration.
+    """Builds all admission objects that the operator maintains.
+
+    The last one is the webhook configuration.
     """
     shards = split_identities_into_cel_shards(
         identities, agents_only=cluster_config.agents_only
@@ -153,8 +155,9 @@ class AdmissionCompiler:
         ca_bundle: bytes,
         agent_only_namespaces: Collection[str] = (),
     ) -> tuple[str, ...]:
-        """Compile and apply all admission objects. Return the names of the AgentIdentities that did
-        not fit within the size limits.
+        """Compiles and applies all admission objects.
+
+        Returns the names of the AgentIdentities that did not fit within the size limits.
 
         It tries every object, and then raises the first ApiError. Raises CannotDecideError while
         the admission objects are not watched, or roles are not listed.
@@ -272,8 +275,9 @@ class AdmissionCompiler:
         return self._writer.get_seconds_until_policies_loaded()
 
     async def _supports_mutating_policies(self) -> bool:
-        """Whether the API server serves MutatingAdmissionPolicy v1. We ask each time, since an
-        upgrade of the API server can add it.
+        """Returns whether the API server serves MutatingAdmissionPolicy v1.
+
+        We ask each time, since an upgrade of the API server can add it.
         """
         listed = await self._api.get(f"/apis/{API}")
         return any(

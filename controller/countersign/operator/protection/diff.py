@@ -1,5 +1,6 @@
-"""Describes tampering with an admission policy or webhook configuration, as the differences between
-its desired and observed state.
+"""Describes tampering with an admission policy or webhook configuration.
+
+The description lists the differences between the object's desired and observed state.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -56,7 +57,10 @@ class Repair:
 
 
 def list_differences(desired: Any, observed: Any) -> tuple[str, ...]:
-    """Return one `path: desired -> observed` line for each leaf that differs, up to MAX_DIFF_LINES."""
+    """Returns one `path: desired -> observed` line for each leaf that differs.
+
+    After MAX_DIFF_LINES lines, one more line says how many were left out.
+    """
     lines = [
         f"{path or 'all of it'}: {_format_diff_value(one)} -> {_format_diff_value(other)}"
         for path, one, other in _iter_differing_leaves(desired, observed, "")
@@ -69,8 +73,9 @@ def list_differences(desired: Any, observed: Any) -> tuple[str, ...]:
 
 
 def list_missing_fields(desired: Any, observed: Any) -> tuple[str, ...]:
-    """Return diff lines for the desired fields that are missing or different. Fields that the API
-    server adds are ignored, except in a selector, where each one narrows it.
+    """Returns diff lines for the desired fields that are missing or different.
+
+    Fields that the API server adds are ignored, except in a selector, where each one narrows it.
     """
     lines = [
         f"{path}: {_format_diff_value(one)} -> {_format_diff_value(other)}"
@@ -80,8 +85,9 @@ def list_missing_fields(desired: Any, observed: Any) -> tuple[str, ...]:
 
 
 def find_last_foreign_field_manager(document: JsonObject, own_manager_prefix: str) -> str:
-    """Return the field manager of the newest write that was not the operator's, or "" if
-    managedFields names none.
+    """Returns the field manager of the newest write that was not the operator's.
+
+    Returns "" if managedFields names none.
     """
     newest = ("", "")
     for entry in get_list(document, "metadata", "managedFields"):

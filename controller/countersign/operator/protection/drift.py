@@ -1,5 +1,6 @@
-"""Reports every loss of protection with an Event, a metric and a log line. It reverts and denies
-nothing.
+"""Reports every loss of protection with an Event, a metric and a log line.
+
+It reverts nothing and denies nothing.
 
 An annotation on each namespace records its environments, if these select by labels. So the operator
 also finds changes that happened while it was not running.
@@ -44,8 +45,7 @@ class ProtectionDriftReconciler:
         """The inputs of the last reconcile pass, if it finished."""
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Compare with the previous pass, report any lost protection, and update the namespaces'
-        annotations.
+        """Reports protection lost since the last pass, and updates the namespaces' annotations.
 
         It tries every namespace, and then raises the last ApiError.
         """

@@ -1,8 +1,8 @@
-"""Decides when fallback policies replace a webhook configuration that the operator could not write
-(policies/self_protection/fallback.py).
+"""Decides when fallback policies replace a webhook configuration that could not be written.
 
-They deny approved changes too, so a busy API server must not turn them on. While the stored
-configuration is one that an operator wrote, it still protects everything but the latest change.
+The fallback policies (policies/self_protection/fallback.py) deny approved changes too, so a busy
+API server must not turn them on. While the stored configuration is one that an operator wrote, it
+still protects everything but the latest change.
 """
 
 from typing import Final
@@ -48,8 +48,9 @@ class FallbackSwitch:
     def should_fall_back(
         self, configuration: AdmissionObject, error: ApiError, live: JsonObject | None
     ) -> bool:
-        """`error` kept `configuration` from replacing `live`. Once this is true, it stays true until
-        a configuration is stored.
+        """Returns whether to fall back, after `error` kept `configuration` from replacing `live`.
+
+        Once this is true, it stays true until a configuration is stored.
         """
         now = self._clock.monotonic()
         if self._retry_until is None:

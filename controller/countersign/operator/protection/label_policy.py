@@ -34,11 +34,10 @@ class LabelPolicyWriter:
     async def try_create_mutating_label_policy(
         self, admission_objects: Sequence[AdmissionObject]
     ) -> bool:
-        """Write the MutatingAdmissionPolicy among `admission_objects` and its binding, and return
-        whether they set the labels.
+        """Writes the MutatingAdmissionPolicy among `admission_objects`, and its binding.
 
-        The last of `admission_objects` is the webhook configuration. A rejected policy is sent
-        again when it changes, or after a minute.
+        Returns whether they set the labels. The last of `admission_objects` is the webhook
+        configuration. A rejected policy is sent again when it changes, or after a minute.
         """
         mutation = [
             each for each in admission_objects if each.kind.startswith("MutatingAdmissionPolicy")

@@ -1,5 +1,6 @@
-"""Reports tampering after an admission object was restored, and starts a lockdown of agents if that
-is enabled.
+"""Reports tampering after an admission object was restored.
+
+It also starts a lockdown of agents, if that is enabled.
 
 Reports go to the log, the operator's hash-chained records (stdout), a metric, and an Event on the
 restored object.
@@ -33,7 +34,10 @@ _log = logging.getLogger(__name__)
 
 
 class LockdownReconciler:
-    """Reports tampering and maintains the lockdown. `new_incident_id` generates an incident's ID."""
+    """Reports tampering and maintains the lockdown.
+
+    `new_incident_id` generates an incident's ID.
+    """
 
     def __init__(
         self,
@@ -93,8 +97,9 @@ class LockdownReconciler:
     # ── The lockdown in the status of the `default` environment
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """A lockdown lasts until somebody lifts it, even if the object with its status was
-        deleted.
+        """Keeps a lockdown in the status of the environment `default` until somebody lifts it.
+
+        The lockdown lasts even if that environment was deleted.
         """
         default = snapshot.default_environment
         current = get_lockdown_unless_lifted(default) if default is not None else None
@@ -147,10 +152,9 @@ class LockdownReconciler:
 def _was_lockdown_lifted_by_recreation(
     default_environment: ProtectedEnvironment, lockdown: Lockdown
 ) -> bool:
-    """Whether somebody deleted the `default_environment` environment and recreated it with the incident's ID in
-    spec.lockdownLifted.
+    """Returns whether `default` was recreated with the incident's ID in spec.lockdownLifted.
 
-    That needed no approval, so it must not lift the lockdown.
+    Deleting and recreating that environment needed no approval, so it must not lift the lockdown.
     """
     created = default_environment.meta.created
     is_anew = (

@@ -1,5 +1,7 @@
-"""Compares two states of the cluster to find which namespaces left an environment, and which of our
-custom resources were weakened.
+"""Compares two states of the cluster to find lost protection.
+
+It finds the namespaces that left an environment, and those of our custom resources that were
+weakened.
 
 The webhook only sees requests. Comparing states also finds changes that the API server did not send
 to the webhook, and changes that a mutating policy added to somebody else's update.
@@ -70,8 +72,9 @@ class NamespaceDeparture:
 
 @dataclass(frozen=True, slots=True)
 class WeakenedResource:
-    """One of our custom resources that protects less than before. `changes` has one phrase for each
-    change.
+    """One of our custom resources that protects less than before.
+
+    `changes` has one phrase for each change.
     """
 
     kind: str
@@ -110,8 +113,9 @@ def compute_environments_of_namespace(
 
 
 def read_environments_annotation(namespace: Namespace) -> NamespaceMembership:
-    """The environments listed in the namespace's annotation, which survives a restart of the
-    operator.
+    """Returns the environments that the namespace's annotation lists.
+
+    The annotation survives a restart of the operator.
     """
     return NamespaceMembership(
         frozenset(
@@ -127,7 +131,8 @@ def render_environments_annotation(
 ) -> str | None:
     """The annotation's value, or None for no annotation.
 
-    `label_selected_environments` names the environments that a namespace can leave by a change of its labels.
+    `label_selected_environments` names the environments that a namespace can leave by a change of
+    its labels.
     """
     text = ",".join(sorted(namespace_environments.environments & label_selected_environments))
     return (
@@ -143,10 +148,10 @@ def find_environments_left_by_namespace(
     after: NamespaceMembership,
     environments: Mapping[str, ProtectedEnvironment],
 ) -> tuple[NamespaceDeparture, ...]:
-    """Find the environments that a namespace has left. `environments` are as they were before the
-    change.
+    """Finds the environments that a namespace has left.
 
-    Names that are not among them are ignored, since the annotation may name anything.
+    `environments` are as they were before the change. Names that are not among them are ignored,
+    since the annotation may name anything.
     """
     gone = sorted(environments.keys() & before.environments - after.environments)
     return tuple(
@@ -176,8 +181,9 @@ def find_namespaces_moved_to_other_environment(
     new: CustomResourceState,
     namespaces: Mapping[str, Namespace],
 ) -> frozenset[str]:
-    """The namespaces that an environment has newly excluded since `old`, but that another
-    environment protects as well.
+    """Returns the namespaces that have moved from this environment to another since `old`.
+
+    This environment newly excludes them, and another one protects them at least as well.
     """
     before, after = old.environments.get(environment_name), new.environments.get(environment_name)
     return (
@@ -192,8 +198,9 @@ def find_namespaces_moved_to_other_environment(
 def find_resources_with_weakened_protection(
     old: CustomResourceState, new: CustomResourceState, namespaces: Mapping[str, Namespace]
 ) -> tuple[WeakenedResource, ...]:
-    """Find our custom resources that protect less in `new` than in `old`. This includes objects
-    that were deleted and recreated in between.
+    """Finds our custom resources that protect less in `new` than in `old`.
+
+    This includes objects that were deleted and recreated in between.
     """
     found = [
         WeakenedResource(

@@ -1,7 +1,7 @@
-"""Finds objects that own PVCs, namespaces or workloads, so that the operator can add them to the
-webhook configuration.
+"""Finds objects that own PVCs, namespaces or workloads.
 
-The API server then calls the webhook when an agent deletes one of them.
+The operator adds them to the webhook configuration. The API server then calls the webhook when an
+agent deletes one of them.
 
 For common kinds such as ConfigMaps, the configuration lists single objects by UID. So agents can
 delete all others, even while the webhook is down.
@@ -129,7 +129,8 @@ def group_data_owners_by_kind(
 ) -> ObservedOwners:
     """Decide which owners are protected as a whole kind, and which as single objects.
 
-    `already_protected_kinds` stay protected, so that new objects of such a kind are covered at once.
+    `already_protected_kinds` stay protected, so that new objects of such a kind are covered at
+    once.
     """
     kinds, objects = set(already_protected_kinds), set()
     for owner in owners:

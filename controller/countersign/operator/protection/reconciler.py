@@ -1,8 +1,10 @@
-"""Makes the cluster match the ProtectedEnvironments and AgentIdentities: admission objects, the
-webhook's certificate, namespace labels, reviewer registration and conditions.
+"""Makes the cluster match the ProtectedEnvironments and AgentIdentities.
 
-`plan_label_and_status_updates` is pure, and its `ProtectionPlan` can be printed. `ProtectionReconciler` executes
-it.
+That covers the admission objects, the webhook's certificate, namespace labels, reviewer
+registration and conditions.
+
+`plan_label_and_status_updates` is pure, and its `ProtectionPlan` can be printed.
+`ProtectionReconciler` executes the plan.
 """
 
 import logging
@@ -49,8 +51,8 @@ class AdmissionObjectApplier(Protocol):
     ) -> tuple[str, ...]:
         """Write the admission policies and the webhook configuration. Raises ApiError.
 
-        Return the AgentIdentities that did not fit within the size limits. `agent_only_namespaces` are the
-        namespaces whose ServiceAccounts are all agents.
+        Return the AgentIdentities that did not fit within the size limits. `agent_only_namespaces`
+        are the namespaces whose ServiceAccounts are all agents.
         """
 
     def get_seconds_until_policies_loaded(self) -> float:
@@ -59,10 +61,10 @@ class AdmissionObjectApplier(Protocol):
 
 class Certificates(Protocol):
     async def ensure_ca_bundle(self) -> bytes | None:
-        """Ensure that the webhook has a certificate, and return the CA bundle (PEM) for the API
-        servers, or None while Countersign is being uninstalled.
+        """Ensures that the webhook has a certificate.
 
-        Raises ApiError.
+        Returns the CA bundle (PEM) for the API servers, or None while Countersign is being
+        uninstalled. Raises ApiError.
         """
 
 
@@ -134,11 +136,10 @@ def _compute_namespace_label_changes(
 def _build_identity_status_updates(
     identities: Iterable[AgentIdentity], identities_over_limit: Sequence[str]
 ) -> Iterable[StatusReport]:
-    """Build the `InForce` condition of each AgentIdentity. It holds for the API server that the
-    operator wrote to.
+    """Builds the `InForce` condition of each AgentIdentity.
 
-    Other API servers load the admission objects within about a second, which the operator cannot
-    check.
+    It holds for the API server that the operator wrote to. Other API servers load the admission
+    objects within about a second, which the operator cannot check.
     """
     for identity in sorted(identities, key=lambda identity: identity.meta.name):
         if identity.meta.name in identities_over_limit:
@@ -239,8 +240,9 @@ class ProtectionReconciler:
         in_force: Callable[[], Condition],
         authorizer: AuthorizerFiles | None = None,
     ) -> None:
-        """`in_force` returns the `InForce` condition for an environment whose admission objects
-        have been written.
+        """`in_force` returns an environment's `InForce` condition.
+
+        It is used only after the environment's admission objects have been written.
         """
         self._api = api
         self._clock = clock
@@ -259,8 +261,9 @@ class ProtectionReconciler:
         """
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
-        """Write the admission objects first, then labels and statuses. Return when the next
-        statuses are due. Raises ApiError.
+        """Writes the admission objects first, then labels and statuses.
+
+        Returns when the next statuses are due. Raises ApiError.
         """
         bundle, failed = await self._get_ca_bundle()
         if bundle is None:
@@ -318,8 +321,9 @@ class ProtectionReconciler:
     async def _write_statuses_once_policies_loaded(
         self, status_updates: Sequence[StatusReport]
     ) -> datetime | None:
-        """Delay the statuses until the API server has loaded the admission objects, so that
-        `InForce` is never reported too early. Return when to call this again.
+        """Writes the statuses once the API server has loaded the admission objects.
+
+        So `InForce` is never reported too early. Returns when to call this again.
         """
         now, loaded = self._clock.monotonic(), None
         self._pending_reports.append(
@@ -336,10 +340,10 @@ class ProtectionReconciler:
         )
 
     async def _get_ca_bundle(self) -> tuple[bytes | None, ApiError | None]:
-        """Return the CA bundle. If the certificate cannot be checked, return the previous bundle
-        and the error.
+        """Returns the CA bundle.
 
-        Raises ApiError if there is no previous bundle.
+        If the certificate cannot be checked, returns the previous bundle and the error. Raises
+        ApiError if there is no previous bundle.
         """
         try:
             self._bundle = await self._certificates.ensure_ca_bundle()
@@ -399,10 +403,10 @@ class ProtectionReconciler:
                 )
 
     async def _require_approval_for_new_reviewers(self) -> None:
-        """Set `registration: Closed` in the environment `default`. Our own webhook checks this
-        change.
+        """Sets `registration: Closed` in the environment `default`.
 
-        While the webhook is down, the next pass retries; registration counts as closed anyway.
+        Our own webhook checks this change. While the webhook is down, the next pass retries;
+        registration counts as closed anyway.
         """
         try:
             await self._api.patch(
@@ -444,8 +448,9 @@ class InstallationStatusReconciler:
         self._fields = fields
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Write the installation's conditions and fields to the status of `default`. Raises
-        ApiError.
+        """Writes the installation's conditions and fields to the status of `default`.
+
+        Raises ApiError.
         """
         if snapshot.default_environment is not None:
             conditions = tuple(

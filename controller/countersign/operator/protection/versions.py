@@ -1,5 +1,6 @@
-"""Detects whether an older version's webhook pods or webhook configuration are still in use, or are
-being rolled back to (docs/reference/earlier-commits.md).
+"""Detects whether an older version's webhook pods or webhook configuration are still in use.
+
+It also detects a rollback to them (docs/reference/earlier-commits.md).
 """
 
 from contextlib import suppress
@@ -42,8 +43,9 @@ async def has_outdated_webhook_pods(api: Api, namespace: str) -> bool:
 
 
 async def are_custom_resources_selected_by_label(api: Api) -> bool:
-    """Whether the stored webhook configuration sees only those custom resources that have the agent
-    label. Raises ApiError.
+    """Returns whether the stored webhook configuration selects custom resources by label.
+
+    It then sees only those that have the agent label. Raises ApiError.
     """
     try:
         stored = await api.get(
@@ -61,10 +63,9 @@ async def are_custom_resources_selected_by_label(api: Api) -> bool:
 
 
 async def is_webhook_configuration_outdated(api: Api) -> bool:
-    """Whether the stored webhook configuration has entries for agents, but none for the agent
-    rules.
+    """Returns whether the stored webhook configuration is older than the agent rules' endpoint.
 
-    Raises ApiError.
+    Such a configuration has entries for agents, but none for the agent rules. Raises ApiError.
     """
     with suppress(NotFoundError):
         hooks = get_list(
