@@ -1,5 +1,6 @@
-"""The entry point: `kubectl countersign` for users, and `countersign webhook|operator` for the pods
-in the cluster.
+"""The entry point of `kubectl countersign`, and of the processes in the cluster.
+
+The pods run `countersign webhook`, `operator`, `serve-page` and `selftest`.
 """
 
 import errno
@@ -109,14 +110,17 @@ _EXIT_USAGE_ERROR: Final = 2
 _EXIT_INTERRUPTED: Final = 130
 
 _WRITE_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF)
-"""The errno values for output that cannot be written: a full disk, an exceeded quota, an I/O error,
-a closed file.
+"""The errno values for output that cannot be written.
+
+They mean a full disk, an exceeded quota, a file that is too large, an I/O error, or a closed file.
 """
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Exit status: 0 on success, 1 if the command failed, 2 for a usage error, 130 if it was
-    interrupted.
+    """Runs the command that the arguments name, and returns its exit status.
+
+    The status is 0 on success, 1 if the command failed, 2 for a usage error, and 130 if the command
+    was interrupted.
     """
     _prepare_output_streams()
     try:
@@ -219,7 +223,7 @@ def _put_command_first(words: Sequence[str]) -> list[str]:
 
 
 def complete() -> int:
-    """The entry point of `kubectl_complete-countersign`, which kubectl runs for shell completion."""
+    """Prints shell completions when kubectl runs `kubectl_complete-countersign`."""
     _prepare_output_streams()
     return _print_shell_completions(sys.argv[1:])
 

@@ -32,9 +32,7 @@ def collect_namespaced_names(objects: Collection[JsonObject] | None) -> frozense
 
 
 def describe_missing_accounts(identity: JsonObject, accounts: Collection[str]) -> list[str]:
-    """Return a warning for each ServiceAccount that the AgentIdentity names and that is not in
-    `accounts`.
-    """
+    """Returns a warning for each of the identity's ServiceAccounts that is not in `accounts`."""
     return [
         _describe_missing_account(name, accounts)
         for name in _list_subject_service_accounts(identity)
@@ -48,8 +46,9 @@ def warn_of_missing_accounts(
     identity: JsonObject,
     accounts_being_created: Collection[str],
 ) -> None:
-    """Warn if the AgentIdentity names a ServiceAccount that does not exist. `accounts_being_created` are those
-    that are created together with it. Raises KubectlError.
+    """Warns if the AgentIdentity names a ServiceAccount that does not exist.
+
+    `accounts_being_created` are those that are created together with it. Raises KubectlError.
     """
     if all(name in accounts_being_created for name in _list_subject_service_accounts(identity)):
         return

@@ -1,5 +1,7 @@
-"""Creates an agent's kubeconfig, which has none of the user's own credentials, and checks that the
-API server authenticates it as the agent.
+"""Creates an agent's kubeconfig, and checks that the API server authenticates it as the agent.
+
+An agent with a ServiceAccount gets none of the user's own credentials. An agent without one gets
+the credentials of the selected context, which must match its AgentIdentity.
 """
 
 import tempfile
@@ -38,8 +40,9 @@ class AgentContext:
 
 
 def build_agent_kubeconfig(agent: str, contexts: Sequence[AgentContext]) -> Json:
-    """Build a kubeconfig whose first context is the current one. Contexts of the same cluster share
-    one user entry.
+    """Builds a kubeconfig whose first context is the current one.
+
+    Contexts of the same cluster share one user entry.
     """
     contexts_by_cluster = {
         get_string(each.cluster_entry, "name"): each for each in reversed(contexts)
@@ -70,8 +73,9 @@ def _build_context_entry(agent: str, context: AgentContext) -> Json:
 
 
 def verify_service_account_identity(cluster: KubectlClient, account: AgentServiceAccount) -> str:
-    """Return the username, after checking that `cluster` authenticates as the agent's
-    ServiceAccount. Raises CountersignError if it does not.
+    """Checks that `cluster` authenticates as the agent's ServiceAccount, and returns the username.
+
+    Raises CountersignError if it does not authenticate as that ServiceAccount.
     """
     direct = "Choose a context that connects directly to the API server: --context NAME (`kubectl config get-contexts` lists them)."
     try:
@@ -125,8 +129,9 @@ def verify_credentials_match_agent(cluster: KubectlClient, identity: JsonObject)
 
 
 def create_private_temp_dir() -> tempfile.TemporaryDirectory[str]:
-    """Create a temporary directory for an agent's credentials. Raises CountersignError if that
-    fails.
+    """Creates a temporary directory for an agent's credentials.
+
+    Raises CountersignError if that fails.
     """
     try:
         return tempfile.TemporaryDirectory(prefix="countersign-")
@@ -139,10 +144,9 @@ def create_private_temp_dir() -> tempfile.TemporaryDirectory[str]:
 def build_token_kubeconfig(
     cluster: KubectlClient, agent: str, duration: str, namespace: str
 ) -> tuple[Json, str]:
-    """Return a self-contained kubeconfig with the agent's token, and the token's expiry time (RFC
-    3339).
+    """Returns a self-contained kubeconfig with the agent's token, and the token's expiry time.
 
-    Raises CountersignError.
+    The time is in RFC 3339 format. Raises CountersignError.
     """
     account = find_agent_service_account(fetch_agent_identity(cluster, agent))
     if account is None:
@@ -169,17 +173,16 @@ def build_token_kubeconfig(
 
 
 class AgentCredentialFiles:
-    """The credential files for one agent run: a kubeconfig with a context for each cluster, and the
-    token files next to it.
+    """Holds the credential files for one run of an agent.
+
+    They are a kubeconfig with a context for each cluster, and the token files next to it.
 
     The kubeconfig is not rewritten after the agent has started, since the agent may have changed
     the namespace in it.
     """
 
     def __init__(self, agent: str, folder: Path, removed_variables: Collection[str] = ()) -> None:
-        """`removed_variables` are the user's environment variables that are removed from the
-        agent's environment.
-        """
+        """`removed_variables` are the user's environment variables that the agent does not get."""
         self.kubeconfig = folder / "config"
         self.tokens: list[AgentTokenFile] = []
         self._agent = agent

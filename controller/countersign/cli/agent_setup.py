@@ -1,6 +1,4 @@
-"""Builds the manifests for a new agent: its ServiceAccount, its AgentIdentity with the sponsors,
-and its RBAC.
-"""
+"""Builds the manifests for a new agent: its ServiceAccount, its AgentIdentity and its RBAC."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -25,12 +23,13 @@ def build_agent_manifests(
     allowed_namespaces: Sequence[str] = (),
     users_who_may_run: Sequence[str] = (),
 ) -> list[Json]:
-    """Return the manifests in the order in which they must be created: Countersign must know the
-    agent before it gets permissions.
+    """Returns the agent's manifests in the order in which they must be created.
 
-    `sponsors` are usernames or names of Reviewers. `allowed_namespaces` are the namespaces in which the agent
-    works; empty means the whole cluster. `users_who_may_run` are the usernames of people who may start it
-    with `run`, which grants them nothing else.
+    The order matters, because Countersign must know the agent before it gets permissions.
+
+    `sponsors` are usernames or names of Reviewers. `allowed_namespaces` are the namespaces in which
+    the agent works; empty means the whole cluster. `users_who_may_run` are the usernames of people
+    who may start it with `run`, which grants them nothing else.
     """
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
     return [
@@ -74,22 +73,22 @@ def build_agent_manifests(
 
 
 def derive_personal_agent_name(name: str, username: str) -> str:
-    """Return the name of this user's own agent, such as claude-frank, for setups with one agent per
-    person.
-    """
+    """Returns a name such as claude-frank, for setups in which each person has their own agent."""
     return derive_agent_name(f"{name}-{derive_reviewer_name(username)}")
 
 
 def build_change_request_role_binding(name: str, account: Json) -> Json:
-    """Return the ClusterRoleBinding for change requests, which only an agent that is limited to
-    some namespaces needs.
+    """Returns the ClusterRoleBinding that gives an agent access to change requests.
+
+    Only an agent that is limited to some namespaces needs it.
     """
     return _build_role_binding(f"agent-{name}-requests", _REQUESTS_ROLE, [account])
 
 
 def build_group_agent_manifests(name: str, group: str) -> list[Json]:
-    """Return the manifests for agents that authenticate as their sponsor plus this group. They have
-    their sponsor's permissions.
+    """Returns the manifests for agents that authenticate as their sponsor plus this group.
+
+    These agents have their sponsor's permissions.
 
     Every authenticated user may read this one AgentIdentity, since `run` checks the credentials
     against it.
@@ -114,8 +113,9 @@ def build_group_agent_manifests(name: str, group: str) -> list[Json]:
 def _build_rbac_for_running_agent(
     name: str, namespace: str, usernames: Sequence[str]
 ) -> list[Json]:
-    """Return the RBAC objects that let these users read the AgentIdentity and request tokens of its
-    ServiceAccount.
+    """Returns the RBAC objects that let these users start the agent.
+
+    The users may then read the AgentIdentity, and request tokens of its ServiceAccount.
 
     A single ClusterRole for both would also allow tokens of ServiceAccounts with the same name in
     other namespaces.
@@ -130,7 +130,7 @@ def _build_rbac_for_running_agent(
 def _build_role_and_binding(
     name: str, namespace: str, rule: Json, subjects: Sequence[Json]
 ) -> list[Json]:
-    """Return a role with this rule, limited to the objects named after the agent, and its binding."""
+    """Returns a role with this rule, limited to objects with the agent's name, and its binding."""
     role = "Role" if namespace else "ClusterRole"
     rules = [{**rule, "resourceNames": [name]}]
     return [

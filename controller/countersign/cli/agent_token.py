@@ -1,5 +1,6 @@
-"""Requests short-lived tokens of an agent's ServiceAccount, and explains what to do if the user may
-not request one.
+"""Requests short-lived tokens of an agent's ServiceAccount.
+
+If the user may not request one, the error explains what to do.
 """
 
 import json
@@ -21,7 +22,9 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 
 TOKEN_DURATION: Final = "1h"  # noqa: S105  # a duration, not a secret
-"""The lifetime that the CLI requests for a token. Some API servers grant less, down to ten minutes.
+"""The lifetime that the CLI requests for a token.
+
+Some API servers grant less, down to ten minutes.
 """
 _SOONEST, LATEST = 60.0, 20 * 60.0
 """The shortest and the longest time until a token is renewed, in seconds.
@@ -65,10 +68,10 @@ def fetch_agent_identity(
 
 
 def find_agent_service_account(identity: JsonObject) -> AgentServiceAccount | None:
-    """Return the ServiceAccount that the agent runs as, which is the first one that its
-    AgentIdentity names.
+    """Returns the ServiceAccount that the agent runs as.
 
-    Return None if it names no specific ServiceAccount.
+    That is the first specific one that its AgentIdentity names. Returns None if it names none, or
+    only `*`.
     """
     for subject in read_agent(identity).service_accounts:
         if subject.name != "*":
@@ -172,8 +175,9 @@ class AgentTokenFile:
 
 
 def compute_renewal_delay(expires_at: str, now: datetime) -> float:
-    """Return the seconds until a token should be renewed, leaving enough time for two renewals to
-    fail.
+    """Returns the seconds until a token should be renewed.
+
+    The delay leaves enough time for two renewals to fail.
     """
     return min(max((parse_time(expires_at) - now).total_seconds() / 3, _SOONEST), LATEST)
 

@@ -37,8 +37,9 @@ from countersign.kube.document import (
 from countersign.kube.errors import CountersignError
 
 _KINDS_WITH_IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})
-"""Kinds that the operator compiles into admission policies and webhook entries. Their InForce
-condition says when that is done.
+"""Kinds that the operator compiles into admission policies and webhook entries.
+
+Their InForce condition says when that is done.
 """
 
 
@@ -64,8 +65,9 @@ def is_dry_run(options: argparse.Namespace) -> bool:
 def apply_or_print_manifests(
     options: argparse.Namespace, documents: Sequence[JsonObject], *, replace: bool = False
 ) -> int:
-    """Print the manifests for a dry run, or otherwise call `apply_manifests`. Raises
-    CountersignError.
+    """Prints the manifests for a dry run, and otherwise calls `apply_manifests`.
+
+    Raises CountersignError.
     """
     if not is_dry_run(options):
         try:
@@ -90,11 +92,13 @@ def apply_manifests(
     replace: bool = False,
     yes: bool = False,
 ) -> int:
-    """Show the changes, ask for confirmation unless `yes`, and apply the manifests in order. Stop
-    at the first failure, so that an agent gets no permissions before its AgentIdentity is enforced.
+    """Shows the changes, asks for confirmation unless `yes`, and applies the manifests in order.
 
-    Existing objects keep all their values, or with `replace` only their metadata. Raises
-    CountersignError.
+    It stops at the first failure, so that an agent gets no permissions before its AgentIdentity is
+    enforced.
+
+    An existing object keeps its metadata. Its lists gain the missing entries, and its scalars take
+    the manifest's values. With `replace`, its lists are replaced too. Raises CountersignError.
     """
     *live, context = run_concurrently(
         *(partial(get_existing_object, cluster, document) for document in documents),
@@ -145,10 +149,10 @@ def apply_manifests(
 
 
 def _check_creations(cluster: KubectlClient, documents: Sequence[JsonObject]) -> None:
-    """Creates the objects in a dry run, so that a missing namespace or permission, or a denial by
-    admission, stops the command before its first write. Raises CountersignError.
+    """Creates the objects in a dry run, so that an error stops the command before its first write.
 
-    An object is left out if it needs a namespace or role that does not exist until then.
+    That finds a missing namespace, a missing permission, or a denial by admission. An object is
+    left out if it needs a namespace or role that the same command creates. Raises CountersignError.
     """
     new = {(each["kind"], get_name(each)) for each in documents}
     checks = [
@@ -331,8 +335,9 @@ def _derive_resource_name(document: JsonObject) -> str:
 
 
 def _validate_manifest(document: JsonObject) -> None:
-    """Validate a Countersign manifest against its schema. Raises a MalformedObjectError that says how to fix
-    it.
+    """Validates a Countersign manifest against its schema.
+
+    Raises a MalformedObjectError that says how to fix it.
     """
     if document["apiVersion"] != API_VERSION:
         return

@@ -1,5 +1,6 @@
-"""Argument parsing that all commands share: help text, and kubectl's own flags, which are passed on
-to kubectl.
+"""Builds the argument parsers that all commands share.
+
+They provide the help text, and kubectl's own flags, which are passed on to kubectl.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""Runs a child process without the user's credentials in its environment, and exits when it does."""
+"""Runs a child process, and finds the user's credentials that it could read."""
 
 import os
 import re
@@ -177,8 +177,9 @@ def _is_reachable(path: Path) -> bool:
 
 
 def may_hand_off_to_another_process(program_name: str) -> bool:
-    """Whether this program may pass its work to a program that already runs, or that runs as
-    another user or on another machine.
+    """Returns whether this program may pass its work to another process.
+
+    That process may be running already, or may run as another user or on another machine.
     """
     return Path(program_name).stem.lower() in _DELEGATING_PROGRAMS
 
@@ -231,8 +232,8 @@ def run_child_process(
 ) -> int:
     """Run the command, and return its exit status.
 
-    `renew_token` is called after `first_renewal_seconds` seconds of wall-clock time. It returns the delay until its
-    next call, and must not raise.
+    `renew_token` is called after `first_renewal_seconds` seconds of wall-clock time. It returns the
+    delay until its next call, and must not raise.
 
     Signals are forwarded to the child, and this process exits after it. Keyboard signals reach the
     child directly. Raises CountersignError if it cannot be started.
@@ -300,8 +301,9 @@ class _SignalForwarder:
 
 
 def _is_foreground_process() -> bool:
-    """Whether this process is in the terminal's foreground process group, so that Ctrl-C also
-    reaches the child directly, regardless of stdin.
+    """Returns whether this process is in the terminal's foreground process group.
+
+    If it is, Ctrl-C also reaches the child directly, regardless of stdin.
     """
     if os.name == "nt":
         return True

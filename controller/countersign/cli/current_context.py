@@ -1,5 +1,6 @@
-"""Finds the cluster that kubectl uses: the one in the kubeconfig, or in a pod without a kubeconfig,
-the pod's own cluster.
+"""Finds the cluster that kubectl uses.
+
+That is the one in the kubeconfig. In a pod without a kubeconfig, it is the pod's own cluster.
 """
 
 import os
@@ -14,10 +15,9 @@ _SERVICE_ACCOUNT_DIR: Final = Path("/var/run/secrets/kubernetes.io/serviceaccoun
 
 
 def load_current_context(cluster: KubectlClient) -> JsonObject:
-    """Return a kubeconfig with only the current context and its cluster, which works from any
-    directory.
+    """Returns a kubeconfig with only the current context and its cluster.
 
-    It may contain the user's credentials. Raises KubectlError.
+    It works from any directory, and may contain the user's credentials. Raises KubectlError.
     """
     try:
         found: JsonObject = cluster.run_json("config", "view", "--minify", "--flatten", "--raw")
@@ -31,8 +31,10 @@ def load_current_context(cluster: KubectlClient) -> JsonObject:
 
 
 def _make_user_paths_absolute(cluster: KubectlClient, name: str, user: Json) -> None:
-    """Resolve relative paths in a user entry against the directory of its kubeconfig (client-go:
-    clientcmd.ResolveLocalPaths). `kubectl config view` leaves them relative.
+    """Resolves the relative paths in a user entry against the directory of its kubeconfig.
+
+    client-go does the same (clientcmd.ResolveLocalPaths), but `kubectl config view` leaves them
+    relative.
     """
     named = [(user, "tokenFile")] if user.get("tokenFile") else []
     # a command without a path separator is looked up in PATH
@@ -53,8 +55,9 @@ def _make_user_paths_absolute(cluster: KubectlClient, name: str, user: Json) -> 
 
 
 def _build_in_cluster_kubeconfig() -> Json | None:
-    """Return a kubeconfig for the pod's own cluster, found in the same way as client-go does
-    (rest.InClusterConfig), or None outside a pod.
+    """Returns a kubeconfig for the pod's own cluster, or None outside a pod.
+
+    It finds the cluster in the same way as client-go does (rest.InClusterConfig).
     """
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
     if not (host and port and (_SERVICE_ACCOUNT_DIR / "token").is_file()):

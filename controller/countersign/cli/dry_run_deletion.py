@@ -1,5 +1,7 @@
-"""Proves that agents' deletions require approval: it deletes a namespace as an agent in a dry run,
-and reads the API server's response.
+"""Proves that agents' deletions require approval.
+
+It deletes a namespace or another object as an agent in a dry run, and reads the API server's
+response.
 
 `doctor` impersonates a registered agent, and creates nothing. `selftest` may not impersonate
 anybody, so it creates its own agent.
@@ -21,8 +23,9 @@ from countersign.rbac.assess import list_users_agent_can_act_as
 from countersign.rbac.evaluate import Rbac
 
 _UNDELETABLE_NAMESPACES: Final = frozenset({"default", "kube-system", "kube-public"})
-"""The API server's NamespaceLifecycle plugin denies deleting these namespaces before any webhook is
-called.
+"""The API server denies deleting these namespaces before it calls any webhook.
+
+Its NamespaceLifecycle plugin does that.
 """
 _SUPERUSER_GROUP: Final = "system:masters"
 """RBAC lets this group do anything, so that the request gets as far as admission."""
@@ -37,7 +40,9 @@ NO_DEFAULT: Final = "NOT IN FORCE: there is no ProtectedEnvironment default. Onl
 CREATE_DEFAULT: Final = (
     "run helm upgrade with --set default.registration=Closed, which creates it again"
 )
-"""Registration counts as closed while `default` is missing, so the webhook denies a new `default`
+"""The remedy for a missing ProtectedEnvironment `default`.
+
+Registration counts as closed while `default` is missing, so the webhook denies a new `default`
 that would reopen it.
 """
 
@@ -55,7 +60,10 @@ class AttemptOutcome(Enum):
 
 @dataclass(frozen=True, slots=True)
 class DeletionAttempt:
-    """The API server's response to the dry-run deletion. `status` is 0 if it did not respond."""
+    """The API server's response to the dry-run deletion.
+
+    `status` is 0 if it did not respond. It is also 0 if kubectl reported any error but Forbidden.
+    """
 
     status: int
     message: str = ""
@@ -111,7 +119,8 @@ class DeletionAttempt:
     ) -> str:
         """Says what is wrong, and where to look for the cause.
 
-        `has_webhook_configuration` is whether the webhook configuration exists. `namespace` is Countersign's own.
+        `has_webhook_configuration` is whether the webhook configuration exists. `namespace` is
+        Countersign's own.
         """
         operator = f"kubectl -n {namespace} logs deployment/countersign-operator"
         webhook = f"kubectl -n {namespace} get pods; kubectl -n {namespace} logs deployment/countersign-webhook"
@@ -186,8 +195,9 @@ class DryRunDeletion:
 
 
 def build_impersonation_flags(user: UserInfo) -> list[str]:
-    """The kubectl flags that impersonate this user, with an extra group that RBAC always
-    authorizes.
+    """Returns the kubectl flags that impersonate this user.
+
+    They add a group that RBAC always authorizes.
     """
     # The API server adds system:authenticated by itself.
     groups = sorted({_SUPERUSER_GROUP, *user.groups} - {"system:authenticated"})
@@ -212,11 +222,12 @@ def plan_namespace_deletions(
     namespaces: Sequence[Namespace],
     namespaces_to_avoid: Collection[str],
 ) -> list[DryRunDeletion]:
-    """The dry runs that could prove protection, best first. Environments in Audit mode are used
-    only if there is nothing else to try.
+    """Returns the dry runs that could prove protection, best first.
 
-    `namespaces_to_avoid` lists further namespaces where the response would prove nothing. Namespaces with a
-    recorded creator are skipped, because an agent may delete its own work.
+    Environments in Audit mode are used only if there is nothing else to try.
+
+    `namespaces_to_avoid` lists further namespaces where the response would prove nothing.
+    Namespaces with a recorded creator are skipped, because an agent may delete its own work.
     """
     users = list_impersonable_agents(identities)
     if not users:

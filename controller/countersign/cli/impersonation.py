@@ -20,8 +20,9 @@ _IDENTITIES: Final = frozenset({"*", "users", "serviceaccounts", "nodes"})
 def describe_how_agent_can_bypass(
     cluster: KubectlClient, identity: JsonObject, namespace: str
 ) -> str:
-    """Return a warning if the agent can bypass Countersign, or "". An agent without a
-    ServiceAccount uses the credentials of `cluster`.
+    """Returns a warning if the agent can bypass Countersign, and otherwise "".
+
+    An agent without a ServiceAccount uses the credentials of `cluster`.
     """
     if not find_agent_service_account(identity):
         remedy = f"Start the agent with a ServiceAccount of its own instead: {MANUAL}agents/register-and-run.md#start-an-agent"
@@ -39,7 +40,9 @@ def describe_how_agent_can_bypass(
 
 
 def _may_impersonate(cluster: KubectlClient, namespace: str) -> bool:
-    """Check both kinds of review: only a SelfSubjectRulesReview shows permissions for specific
+    """Returns whether the credentials of `cluster` may impersonate another user.
+
+    It uses both kinds of review: only a SelfSubjectRulesReview shows permissions for specific
     names, and only a SelfSubjectAccessReview reaches a cloud's authorizer.
 
     Raises KubectlError.

@@ -1,7 +1,7 @@
-"""Calls the API server through kubectl, so that the user's kubeconfig, proxies, exec plugins and
-impersonation all apply.
+"""Calls the API server through kubectl.
 
-Python's Kubernetes clients silently ignore some of these, and take four times as long to start.
+The user's kubeconfig, proxies, exec plugins and impersonation therefore all apply. Python's
+Kubernetes clients silently ignore some of these, and take four times as long to start.
 """
 
 import io
@@ -33,8 +33,10 @@ _FIRST_MINOR_KEEPING_PREFIX: Final = 34
 
 
 class KubectlError(CountersignError):
-    """kubectl failed. `answer` is what it printed. `str()` is the same, or advice on how to fix the
-    error if that is known.
+    """kubectl failed.
+
+    `answer` is what it printed. `str()` is the same, or advice on how to fix the error if that is
+    known.
     """
 
     def __init__(self, sentence: str, answer: str = "") -> None:
@@ -81,16 +83,18 @@ class KubectlClient(Protocol):
         """What `kubectl ARGUMENTS -o json` prints, parsed."""
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        """`kubectl VERB -f - ARGUMENTS -o json` with `document` as its input: create, apply or
-        patch. Returns what the API server stored.
+        """Runs `kubectl VERB -f - ARGUMENTS -o json` with `document` as its input.
+
+        The verb is create, apply or patch. Returns what the API server stored.
         """
 
     def try_creation(self, document: JsonObject) -> None:
         """Create `document` in a dry run. Warnings are left to the real request."""
 
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
-        """`kubectl VERB --raw PATH`: get, create, replace or delete. kubectl changes neither the
-        document nor the answer.
+        """Runs `kubectl VERB --raw PATH`, where the verb is get, create, replace or delete.
+
+        kubectl changes neither the document nor the answer.
         """
 
     def run_text(self, *arguments: str) -> str:
@@ -100,8 +104,9 @@ class KubectlClient(Protocol):
         """Run `kubectl ARGUMENTS`, and stream its output to the user."""
 
     def list_kubeconfig_files(self) -> Sequence[str]:
-        """Return the kubeconfig files that kubectl merges, highest precedence first. Some may not
-        exist.
+        """Returns the kubeconfig files that kubectl merges, highest precedence first.
+
+        Some of them may not exist.
         """
 
     def with_kubeconfig(
@@ -109,16 +114,18 @@ class KubectlClient(Protocol):
     ) -> "KubectlClient":
         """Return a client that uses only the credentials in this kubeconfig.
 
-        It keeps kubectl's other settings, and removes these variables from its environment.
+        The user's kuberc defaults apply to it, but the flags of this client do not. It removes
+        `removed_variables` from kubectl's environment.
         """
 
     def without_stdin(self) -> "KubectlClient":
-        """Return a client that never reads stdin, for use while another program owns the terminal."""
+        """Returns a client that never reads stdin, because another program owns the terminal."""
 
 
 class Kubectl:
-    """Implements `KubectlClient`. `flags` are kubectl's own (--context NAME), and are passed with
-    each call.
+    """Implements `KubectlClient` by starting a kubectl process for each call.
+
+    `flags` are kubectl's own, such as --context=NAME, and are passed with each call.
 
     `defaults` says whether the user's kuberc defaults apply. They could make a deletion wait for
     confirmation.
@@ -210,9 +217,10 @@ class Kubectl:
     def _run_waiting_for_first_authentication(
         self, arguments: Sequence[str], document: str = "", *, stream_output: bool = False
     ) -> tuple[str, str]:
-        """Return kubectl's stdout, unless it is streamed, and the stderr output that the user has
-        not seen yet. Calls may run concurrently, but the others wait until the first has
-        authenticated.
+        """Returns kubectl's stdout, and the stderr output that the user has not seen yet.
+
+        The returned stdout is empty if it was streamed. Calls may run concurrently. If a kubeconfig
+        names an exec plugin, the others wait until the first call has authenticated and ended.
         """
         # `kubectl config` and `--client` commands do not contact the API server
         if arguments[0] != "config" and "--client" not in arguments:
@@ -389,8 +397,9 @@ def list_objects(cluster: KubectlClient, resource: str, *flags: str) -> Sequence
 
 
 def list_if_allowed(cluster: KubectlClient, resource: str, *flags: str) -> Sequence[Any] | None:
-    """List the objects of a resource, or return None if the user may not list them. Raises
-    KubectlError for other errors.
+    """Lists the objects of a resource, or returns None if the user may not list them.
+
+    Raises KubectlError for other errors.
     """
     try:
         return list_objects(cluster, resource, *flags)
@@ -448,9 +457,7 @@ _KLOG_LINE: Final = re.compile(r"(?m)^[EIW]\d{4} [\d:.]+ .*\n")
 
 
 def _find_error_hint(stderr: str) -> str:
-    """Return advice for a known kubectl error, or "" if there is nothing to add to kubectl's
-    message.
-    """
+    """Returns advice for a known kubectl error, or "" if there is nothing to add to its message."""
     return next((remedy for pattern, remedy in _REMEDIES if re.search(pattern, stderr)), "")
 
 

@@ -1,4 +1,7 @@
-"""Prints facts and tables so that they fit the terminal's width. Into a pipe, nothing is wrapped."""
+"""Prints facts and tables so that they fit the terminal's width.
+
+Output into a pipe is not wrapped.
+"""
 
 import re
 import unicodedata

@@ -22,8 +22,9 @@ def to_yaml(documents: Iterable[JsonObject]) -> str:
 
 
 def _render_yaml_lines(value: Any) -> Iterator[str]:
-    """Yield the YAML lines for a value. List items are not indented below their key, as in
-    kubectl's output.
+    """Yields the YAML lines for a value.
+
+    As in kubectl's output, list items are not indented below their key.
     """
     if not _is_nonempty_collection(value):
         yield _render_yaml_scalar(value)
@@ -47,8 +48,9 @@ def _is_nonempty_collection(value: Any) -> bool:
 
 
 def _render_yaml_scalar(value: Any) -> str:
-    """Render a scalar. A JSON string is valid YAML once its unprintable characters use YAML
-    escapes.
+    """Renders a scalar.
+
+    A JSON string is valid YAML once its unprintable characters use YAML escapes.
     """
     if (
         isinstance(value, str)

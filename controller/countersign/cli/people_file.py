@@ -1,5 +1,6 @@
-"""Reads the list of usernames for `add agent --each`, as people save it from a spreadsheet, a user
-directory or a chat.
+"""Reads the list of usernames for `add agent --each`.
+
+People save that list from a spreadsheet, a user directory or a chat.
 
 Each username becomes an agent with write access, so no other line may pass as one:
 

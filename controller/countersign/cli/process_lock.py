@@ -23,8 +23,9 @@ def run_job_once_across_processes(
     print_message: Callable[[str], None],
     started_at: float,
 ) -> int:
-    """Return the exit status of `run_job`, run either here or by another process that was still
-    running it at `started_at`.
+    """Returns the exit status of `run_job`, which either this process or another one runs.
+
+    The result of another process counts if it was still running the job at `started_at`.
 
     If that process is killed, this one takes over. A job that failed earlier is run again. A job
     that succeeded earlier, or in another directory, is not, and the status is then 1.
@@ -77,8 +78,9 @@ def _describe_current_dir() -> str:
 
 
 def _parse_last_job_result(lock_file_content: str) -> object:
-    """Return the exit status, end time and directory of the last run, or None if there was none or
-    it was killed.
+    """Returns the exit status, end time and directory of the last run.
+
+    Returns None if there was no run, or if it was killed.
     """
     try:
         return json.loads(lock_file_content)
@@ -87,8 +89,10 @@ def _parse_last_job_result(lock_file_content: str) -> object:
 
 
 def _try_lock_file(file: IO[str]) -> bool:
-    """Lock the file, or return False while another process holds the lock. The system releases it
-    when that process exits.
+    """Locks the file, or returns False while another process holds the lock.
+
+    The system releases the lock when that process exits. On a file system without locks, this
+    returns True.
     """
     try:
         if sys.platform == "win32":

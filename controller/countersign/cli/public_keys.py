@@ -1,5 +1,6 @@
-"""Loads a person's public SSH keys from a file, or from the URL at which GitHub, GitLab and similar
-services list them.
+"""Loads a person's public SSH keys from a file, a URL or a literal key.
+
+GitHub, GitLab and similar services list each user's keys at a URL.
 """
 
 import os.path
@@ -56,8 +57,10 @@ class KeyExpiry(NamedTuple):
 
     @classmethod
     def from_lifetime(cls, lifetime: timedelta | None, now: datetime) -> Self:
-        """The passkey expiry is rounded down to midnight, so that a fast local clock does not push
-        it over the allowed lifetime.
+        """Returns the expiry times for keys that are registered at `now`.
+
+        The passkey expiry is rounded down to midnight, so that a fast local clock does not push it
+        over the allowed lifetime. It is always at least an hour after `now`.
         """
         passkeys = (now + (lifetime or DEFAULT_PASSKEY_LIFETIME)).replace(
             hour=0, minute=0, second=0
@@ -95,8 +98,9 @@ def load_public_keys(source: str) -> FoundKeys:
 
 
 def _read_source_lines(source: str) -> list[str]:
-    """Return the lines of the source. Raises CountersignError if it cannot be a list of public
-    keys.
+    """Returns the lines of the source.
+
+    Raises CountersignError if the source cannot be a list of public keys.
     """
     if re.match(r"\s*\S+\s+AAAA", source):
         return extract_key_lines(source.encode(errors="replace"))
@@ -124,7 +128,7 @@ def _read_source_lines(source: str) -> list[str]:
 def partition_registered_keys(
     registered_keys: Sequence[JsonObject], source_keys: Sequence[FoundKey]
 ) -> tuple[list[JsonObject], list[JsonObject]]:
-    """Split a Reviewer's spec.keys into the entries that are among `source_keys`, and the others."""
+    """Splits a Reviewer's spec.keys into the entries that are in `source_keys`, and the others."""
     data = {b64encode(key.blob).decode("ascii") for _, key in source_keys}
     remaining = [
         each for each in registered_keys if get_string(each, "publicKey").split()[1] in data
@@ -145,8 +149,9 @@ def _get_passkey_hostname(public_key: str) -> str:
 
 
 def compute_key_fingerprint(key_entry: JsonObject) -> str:
-    """Return the fingerprint of an entry of spec.keys, or "" if Countersign no longer accepts that
-    key.
+    """Returns the fingerprint of an entry of spec.keys.
+
+    Returns "" if Countersign no longer accepts that key.
     """
     try:
         return parse_public_key(get_string(key_entry, "publicKey")).fingerprint
@@ -157,8 +162,9 @@ def compute_key_fingerprint(key_entry: JsonObject) -> str:
 def build_new_key_entries(
     source_keys: Sequence[FoundKey], registered_keys: Sequence[JsonObject], expiry: KeyExpiry
 ) -> list[dict[str, str]]:
-    """Return spec.keys entries for the keys that are not registered yet. Each is named after its
-    comment, or else its type.
+    """Returns spec.keys entries for the keys that are not registered yet.
+
+    Each entry is named after the key's comment, or else after its type.
     """
     known = {get_string(each, "publicKey").split()[1] for each in registered_keys}
     names = {get_string(each, "name") for each in registered_keys}

@@ -1,5 +1,6 @@
-"""Derives object names for reviewers and agents. Kubernetes allows only lower-case ASCII letters,
-digits, `-` and `.` in names.
+"""Derives object names for reviewers and agents.
+
+Kubernetes allows only lower-case ASCII letters, digits, `-` and `.` in names.
 """
 
 import re
@@ -41,8 +42,8 @@ def validate_namespace_name(name: str) -> str:
 def _to_valid_resource_name(preferred_name: str, original_name: str, fallback_prefix: str) -> str:
     """Return `preferred_name` if it is a valid Kubernetes name.
 
-    Otherwise return its valid characters and a digest of `original_name`, so that two different names
-    never collide.
+    Otherwise return its valid characters and a digest of `original_name`, so that two different
+    names never collide.
 
     Raises CountersignError for an empty name.
     """

@@ -1,5 +1,6 @@
-"""Normalizes public key files as people save them: in PowerShell's encodings, or in the RFC 4716
-format that PuTTY writes.
+"""Normalizes public key files as people save them.
+
+A file may be in one of PowerShell's encodings, or in the RFC 4716 format that PuTTY writes.
 """
 
 import re
@@ -17,8 +18,9 @@ _RFC_4716: Final = re.compile(
 
 
 def extract_key_lines(data: bytes) -> list[str]:
-    """Return each key as a line `TYPE BASE64 [comment]`, together with all other lines that are not
-    comments.
+    """Returns all lines that are neither empty nor comments.
+
+    Each key becomes one line of the form `TYPE BASE64 [comment]`.
     """
     encoding = "utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
     written = "\n".join(
@@ -32,10 +34,10 @@ def extract_key_lines(data: bytes) -> list[str]:
 
 
 def _strip_invisible_characters(pasted_text: str) -> str:
-    """Remove the invisible characters and no-break spaces that chats, wikis and mail programs
-    insert.
+    """Removes the invisible characters that chats, wikis and mail programs insert.
 
-    Zero-width joiners stay, since Persian and Indic names need them.
+    No-break spaces and other special spaces become plain spaces. Zero-width joiners stay, since
+    Persian and Indic names need them.
     """
     visible = re.sub(
         "[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]", "", pasted_text
@@ -44,8 +46,9 @@ def _strip_invisible_characters(pasted_text: str) -> str:
 
 
 def _convert_rfc4716_block(block: re.Match[str]) -> str:
-    """Convert an RFC 4716 block to one OpenSSH line. A block without a valid key is returned
-    unchanged, so that the caller reports it.
+    """Converts an RFC 4716 block to one OpenSSH line.
+
+    A block without a valid key is returned unchanged, so that the caller reports it.
     """
     # a header of an RFC 4716 key file may continue on the next line
     body = block[1].replace("\\\n", "")

@@ -1,5 +1,6 @@
-"""Finds the user's SSH keys, and signs with them through ssh-keygen. This module never reads a
-private key.
+"""Finds the user's SSH keys, and signs with them through ssh-keygen.
+
+This module never reads a private key.
 """
 
 import os
@@ -29,9 +30,7 @@ People configure their ssh-agent either for all hosts, or for the Git service th
 """
 
 _DEFAULT_SSH_AGENT: Final = "SSH_AUTH_SOCK"
-"""In ssh's IdentityAgent setting, this value means the ssh-agent in the environment variable of the
-same name.
-"""
+"""The value of ssh's IdentityAgent setting that means the ssh-agent in $SSH_AUTH_SOCK."""
 
 _COMMAND_TIMEOUT: Final = 5.0
 
@@ -71,8 +70,10 @@ def extract_key_data(line: str) -> str:
 
 
 def find_local_keys() -> LocalSshKeys:
-    """Return the user's SSH keys: those that ssh or git would use, those in ~/.ssh, and those that
-    only an ssh-agent has.
+    """Returns the user's SSH keys.
+
+    These are the keys that ssh or git would use, those in ~/.ssh, and those that only an ssh-agent
+    has.
     """
     settings = _read_ssh_config()
     keys: dict[str, LocalSshKey] = {}
@@ -143,7 +144,7 @@ def _build_ssh_config_flags() -> Sequence[str]:
 
 
 def _find_private_key_paths(settings: Sequence[tuple[str, str]]) -> Iterator[Path]:
-    """Yield the private key path of each key pair for which the private or the public file exists."""
+    """Yields the private key path of each key pair whose private or public file exists."""
     with suppress(PermissionError):  # after `su`, HOME may be another user's
         public_files = sorted((Path.home() / ".ssh").glob("*.pub"))
         yield from map(_derive_private_key_path, map(str, public_files))
@@ -165,8 +166,9 @@ def _derive_public_key_path(file: Path) -> Path:
 
 
 def _load_key_pair(private_path: Path) -> LocalSshKey:
-    """Load the key pair at `private_path`. The private key file itself need not exist. Raises
-    CountersignError.
+    """Loads the key pair at `private_path`.
+
+    The private key file itself need not exist. Raises CountersignError.
     """
     public = _derive_public_key_path(private_path)
     private = private_path if _is_file(private_path) else None
@@ -209,8 +211,10 @@ def _is_file(path: Path) -> bool:
 
 
 def sign_request_text(request_text: str, signature_namespace: str, key: LocalSshKey) -> str:
-    """Sign the statement, and return an armored SSHSIG. ssh-keygen itself prompts for a passphrase
-    or PIN, and reports its errors. Raises CountersignError.
+    """Signs the statement, and returns an armored SSHSIG.
+
+    ssh-keygen itself prompts for a passphrase or PIN, and reports its errors. Raises
+    CountersignError.
 
     The statement is passed as a file. If it came from stdin, ssh-keygen could not prompt for a
     passphrase while DISPLAY is set.

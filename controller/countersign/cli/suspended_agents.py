@@ -1,6 +1,4 @@
-"""Looks up the agents named in `suspend` and `resume`, and reports suspended agents for other
-commands.
-"""
+"""Looks up the agents for `suspend` and `resume`, and reports suspensions for other commands."""
 
 import argparse
 from collections.abc import Iterator, Sequence
@@ -69,8 +67,9 @@ def _is_suspension_confirmed_by_operator(identity: JsonObject) -> bool:
 
 
 def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
-    """The `doctor` findings for suspended agents. Agents that were suspended by the same command
-    share a finding.
+    """Yields the `doctor` findings for suspended agents.
+
+    Agents that were suspended by the same command share a finding.
     """
     groups: dict[tuple[Suspension, bool], list[str]] = {}
     for each in filter(is_suspended, identities):
@@ -90,10 +89,10 @@ def check_suspensions(identities: Sequence[JsonObject]) -> Iterator[Finding]:
 
 
 def build_unsuspended_agent_warnings(cluster: KubectlClient, author_name: str) -> list[str]:
-    """For `undo --by`: a warning for each agent that is not suspended, and so could repeat the
-    reverted changes.
+    """Returns a warning for each agent that matches `author_name` and is not suspended.
 
-    `author_name` is an agent's name or username. Raises KubectlError.
+    `undo --by` shows these, because such an agent could repeat the reverted changes. `author_name`
+    is an agent's name or username. Raises KubectlError.
     """
     try:
         identities = list_identities(cluster)

@@ -58,16 +58,19 @@ def write_utf8_output(text: str) -> None:
 
 
 def print_error(error: CountersignError) -> None:
-    """Print an error to stderr. It is sanitized, since it may contain text from a third-party
-    webhook or policy.
+    """Prints an error to stderr.
+
+    The error is sanitized, since it may contain text from a third-party webhook or policy.
     """
     # Remove the prefix first, since kubectl's errors may already begin with "error: ".
     sys.stderr.write(f"error: {sanitize_for_display(str(error).removeprefix('error: '))}\n")
 
 
 class Terminal:
-    """Prints to the user and prompts for input. It uses colour only on a terminal, and only if
-    NO_COLOR is not set (https://no-color.org).
+    """Prints to the user, and prompts for input.
+
+    It uses colour only on a terminal, and only if NO_COLOR is not set (https://no-color.org) and
+    TERM is not `dumb`.
     """
 
     def __init__(self, out: TextIO | None = None, typed: TextIO | None = None) -> None:
@@ -96,9 +99,7 @@ class Terminal:
         return True
 
     def print_line(self, *parts: Part) -> None:
-        """Print the parts and a newline, and flush immediately, since the program may block
-        afterwards.
-        """
+        """Prints the parts and a newline, and flushes, since the program may block afterwards."""
         self._out.write("".join(map(self._render_styled_text, parts)) + "\n")
         self._out.flush()
 

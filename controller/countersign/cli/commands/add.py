@@ -134,8 +134,9 @@ def reviewer_command(arguments: Sequence[str]) -> int:
 
 
 def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: "KeyExpiry") -> Json:
-    """A Reviewer manifest that extends the expiry of the reviewer's passkeys. Raises
-    CountersignError if there are none.
+    """Returns a Reviewer manifest that extends the expiry of the reviewer's passkeys.
+
+    Raises CountersignError if there are none.
     """
     from countersign.cli.public_keys import list_passkeys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
@@ -180,10 +181,9 @@ def build_reviewer_manifests(
     *,
     as_confirmation_keys: bool = False,
 ) -> list[JsonObject]:
-    """The Reviewer, and a ClusterRoleBinding that lets the person read change requests and create
-    approvals.
+    """Returns the Reviewer, and a ClusterRoleBinding if there are usernames to bind.
 
-    Raises CountersignError.
+    The binding lets the person read change requests and create Approvals. Raises CountersignError.
     """
     from countersign.cli.public_keys import build_new_key_entries  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
@@ -232,8 +232,9 @@ def replace_reviewer_keys(
     terminal: Terminal,
     expiry: "KeyExpiry",
 ) -> Json:
-    """A manifest for the existing Reviewer with only the keys from `key_source`. Raises
-    CountersignError.
+    """Returns a manifest for the existing Reviewer with only the keys from `key_source`.
+
+    Its `confirmingKeys` stay as they are. Raises CountersignError.
     """
     from countersign.cli.public_keys import (  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
         build_new_key_entries,

@@ -130,8 +130,10 @@ def agent_command(arguments: Sequence[str]) -> int:
 def _apply_or_print_with_namespace(
     options: argparse.Namespace, documents: Sequence[JsonObject]
 ) -> int:
-    """Every agent's manifests contain the same Namespace. Leaving it out is the user's choice,
-    because a GitOps tool prunes a Namespace that no file contains any more.
+    """Applies the manifests, or prints them with a note that Git needs their Namespace only once.
+
+    Every agent's manifests contain the same Namespace. Leaving it out is the user's choice, because
+    a GitOps tool prunes a Namespace that no file contains any more.
     """
     status = apply_or_print_manifests(options, documents)
     if is_dry_run(options):

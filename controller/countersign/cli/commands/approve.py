@@ -1,5 +1,6 @@
-"""`kubectl countersign approve` and `reject`: show change requests, sign the verdict, and create
-the Approvals.
+"""`kubectl countersign approve` and `reject` sign a reviewer's verdict on change requests.
+
+They show the requests, sign the verdict, and create the Approvals.
 
 To approve, a reviewer must answer a prompt in a terminal. No flag can skip it. Scripts can use
 kubectl and ssh-keygen instead (docs/reviewing/terminal.md).

@@ -1,4 +1,4 @@
-"""`kubectl countersign break-glass`: announces an hour in which people need no approval, or ends it.
+"""`kubectl countersign break-glass` announces or ends an hour in which people need no approval.
 
 The command only writes `spec.glass` of the environment `default`. Who may do that, and how far
 ahead, is decided in the cluster (decision/emergency.py).

@@ -1,5 +1,6 @@
-"""`kubectl countersign confirm` and `delete`: users confirm their own changes by touching a
-hardware key or passkey, in environments that allow this.
+"""`kubectl countersign confirm` and `delete` let users confirm their own changes.
+
+The user touches a hardware key or passkey. This works only in environments that allow it.
 """
 
 import time
@@ -118,8 +119,9 @@ def confirm_requests(
     clock: Clock,
     key: Path | None = None,
 ) -> int:
-    """Confirms with a key on this machine, or else with a passkey in the web UI. Raises
-    CountersignError.
+    """Confirms the requests with a key on this machine, or else with a passkey in the web UI.
+
+    Raises CountersignError.
     """
     reviewer, here = run_concurrently(lambda: _find_current_user_reviewer(cluster), find_local_keys)
     keys = read_reviewer(reviewer).confirming_keys

@@ -1,7 +1,7 @@
 """`kubectl countersign doctor`: checks whether protection is in force, and lists open problems.
 
-A dry-run deletion proves the protection (doctor_proof.py). Other findings come from the status that the operator
-writes, and from doctor_setup.py.
+A dry-run deletion proves the protection (doctor_proof.py). Other findings come from the status that
+the operator writes, and from doctor_setup.py, doctor_labels.py and doctor_gitops.py.
 """
 
 from collections.abc import Iterator, Sequence
@@ -139,8 +139,9 @@ def doctor_command(
 def collect_findings(
     cluster: KubectlClient, now: datetime, checks: Sequence[ClusterCheck] = ()
 ) -> list[Finding]:
-    """Runs all checks; the result of the dry-run deletion comes first. Raises KubectlError if
-    Countersign's custom resources cannot be read.
+    """Runs all checks of the cluster, and returns the result of the dry-run deletion first.
+
+    Raises KubectlError if Countersign's custom resources cannot be read.
     """
     from countersign.cli.commands.doctor_proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
         check_deletion_is_denied,
@@ -252,8 +253,10 @@ def collect_findings(
 
 
 def _drop_consequences(findings: Sequence[Finding], *, is_operator_down: bool) -> list[Finding]:
-    """Leaves out the warnings that have the remedy of a failure, and those that only wait for an
-    operator that does not run.
+    """Leaves out the warnings that only follow from another finding.
+
+    Such a warning has the same remedy as a failure, or only waits for an operator that does not
+    run.
     """
     settled = {each.remedy for each in findings if each.state is FindingState.FAILED} - {""}
     if is_operator_down:

@@ -1,6 +1,4 @@
-"""What `doctor` checks where Argo CD or Flux is installed. It recognises them by their
-ServiceAccounts.
-"""
+"""Holds the `doctor` checks for Argo CD and Flux, which it recognises by their ServiceAccounts."""
 
 from collections.abc import Iterator, Sequence
 

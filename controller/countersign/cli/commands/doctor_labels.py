@@ -1,5 +1,6 @@
-"""The `doctor` check that agents' objects get labelled: it creates a namespace as an agent in a dry
-run, and reads what the API server would store.
+"""Checks for `doctor` that agents' objects get labelled.
+
+The check creates a namespace as an agent in a dry run, and reads what the API server would store.
 """
 
 import json
@@ -18,8 +19,10 @@ _CONSEQUENCE: Final = "Without the label, an agent needs an approval to delete i
 def check_agent_objects_get_labelled(
     cluster: KubectlClient, identities: Sequence[JsonObject], own_namespace: str
 ) -> Iterator[Finding]:
-    """Yields nothing if there is no agent to impersonate; the dry-run deletion check reports that
-    case.
+    """Yields a finding that says whether a namespace that an agent creates gets labelled.
+
+    Yields nothing if there is no agent to impersonate, because the dry-run deletion check reports
+    that case.
     """
     from countersign.api.v1alpha1 import parse_agent_identity  # noqa: PLC0415  # Imported lazily for a fast `--help`
     from countersign.cli.dry_run_deletion import build_impersonation_flags, list_impersonable_agents  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them

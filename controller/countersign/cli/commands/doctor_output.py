@@ -1,4 +1,4 @@
-"""How `doctor` shows its findings: grouped by state, each with a tick or a cross, then a summary."""
+"""Shows the findings of `doctor`, grouped and marked by state, and then a summary."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence

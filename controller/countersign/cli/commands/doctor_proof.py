@@ -85,7 +85,7 @@ def _plan_other_deletions(
     environments: Sequence[ProtectedEnvironment],
     namespaces: Sequence[Namespace],
 ) -> Iterator[DryRunDeletion]:
-    """Deletions of Services and PVCs, in environments that have the same mode as that of `first`."""
+    """Yields deletions of Services and PVCs, in environments with the same mode as `first` has."""
     covering = {
         namespace.meta.name: environment
         for environment in environments

@@ -1,4 +1,4 @@
-"""The `doctor` checks of a cluster's setup: environments, ServiceAccounts, pods and log collectors."""
+"""Checks a cluster's setup for `doctor`: environments, ServiceAccounts, pods and log collectors."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -31,8 +31,9 @@ _NODE_LOG_PATHS: Final = frozenset(
 
 
 class FindingState(StrEnum):
-    """The result of one check. `CHECK` is a warning: protection is in force, but somebody should
-    review the finding.
+    """The result of one check.
+
+    `CHECK` is a warning: protection is in force, but somebody should review the finding.
     """
 
     OK = "ok"
@@ -47,14 +48,15 @@ class Finding:
     remedy: str = ""
     details: tuple[str, ...] = ()
     bypass: bool = False
-    """True if an agent can bypass Countersign this way, or if that could not be ruled out. Such a
-    finding makes `--strict` fail.
+    """True if an agent can bypass Countersign this way, or if that could not be ruled out.
+
+    Such a finding makes `--strict` fail.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterObjects:
-    """What `doctor` has read, for the checks of features. What it may not list is empty."""
+    """The objects that `doctor` has read for its checks. What it may not list is empty."""
 
     own_namespace: str
     environments: Sequence[JsonObject]
@@ -68,8 +70,9 @@ WorkstationCheck = Callable[[], Iterable[Finding]]
 
 
 def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding:
-    """Warns if people need no approval, because most coding agents use the credentials of the
-    person who started them.
+    """Warns if people need no approval.
+
+    That matters because most coding agents use the credentials of the person who started them.
     """
     if holding := _select_environments_covering_humans(environments):
         where = format_truncated_list([each.name for each in holding], MAX_NAMES_LISTED)
@@ -112,8 +115,9 @@ def _select_environments_covering_humans(
 def check_namespace_owners(
     namespaces: Iterable[JsonObject], own_deployments: Iterable[JsonObject]
 ) -> Iterator[Finding]:
-    """Reports the kinds that own namespaces, because their controllers will create more namespaces
-    with owners.
+    """Reports the kinds that own namespaces.
+
+    Their controllers will create more namespaces with owners, which only allowed kinds may do.
 
     `own_deployments` are Countersign's Deployments, whose environment variables hold the chart's
     `namespaceOwners`.
@@ -183,7 +187,10 @@ def warn_of_environments_without_namespaces(environment_names: Sequence[str]) ->
 def check_agent_service_accounts(
     missing_account_messages: Mapping[str, Sequence[str]], existing_accounts: Collection[str] | None
 ) -> Iterator[Finding]:
-    """`missing_account_messages` maps each agent to messages about its ServiceAccounts that do not exist."""
+    """Warns of agents' ServiceAccounts that do not exist, or that the user may not list.
+
+    `missing_account_messages` maps each agent to messages about its missing ServiceAccounts.
+    """
     if existing_accounts is None:
         yield Finding(
             FindingState.CHECK,
@@ -220,8 +227,9 @@ def check_operator_running(
 
 
 def check_pods_ready(deployments: Iterable[JsonObject], own_namespace: str) -> Iterator[Finding]:
-    """Warns of replicas that are not ready. One replica is enough to serve, so no other check would
-    show that the second is down.
+    """Warns of replicas that are not ready.
+
+    One replica is enough to serve, so no other check would show that the second is down.
     """
     counted = [
         (

@@ -1,6 +1,6 @@
 """`kubectl countersign`: lists the pending change requests.
 
-Those that this reviewer can approve come first.
+Those that this user can confirm come first, followed by those that they can approve.
 """
 
 import time
@@ -106,8 +106,9 @@ def _poll_pending_requests(cluster: KubectlClient, terminal: Terminal) -> Sequen
 
 
 def _find_current_user_reviewer_name(cluster: KubectlClient) -> str:
-    """The name of the current user's Reviewer, or "". Agents may not read Reviewers, and are never
-    Reviewers.
+    """Returns the name of the current user's Reviewer, or "" if there is none.
+
+    It also returns "" if the user may not read Reviewers. Agents may not, and are never Reviewers.
     """
     try:
         username, reviewers = run_concurrently(
@@ -127,8 +128,10 @@ def print_pending_requests(
     now: datetime,
     flags: Sequence[str] = (),
 ) -> None:
-    """`reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags,
-    which the suggested commands need as well.
+    """Prints the pending requests in up to three tables, by who can confirm or approve them.
+
+    `reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags, which the
+    suggested commands need as well.
     """
     ordered = sort_by_severity(pending_requests, now)
     own = [request for request in ordered if request.awaits_self_confirmation_by(reviewer_name)]

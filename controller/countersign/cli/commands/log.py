@@ -1,5 +1,6 @@
-"""`countersign log show|verify [FILE|-|--stored]`: read a decision log, and find changed or missing
-records in it.
+"""`countersign log show|verify` read a decision log, and find changed or missing records in it.
+
+The log comes from a file, from standard input (-), or from the cluster (--stored).
 """
 
 import argparse
@@ -193,8 +194,10 @@ def _keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **
 
 
 def verify_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: the log is intact. 1: records were changed or are missing. 2: there was
-    nothing to verify.
+    """Verifies a decision log, and returns the exit status.
+
+    The status is 0 if the log is intact, and 1 if records were changed or are missing. It is 2 if
+    there was nothing to verify, or if the log or the witnesses could not be read.
     """
     parser = _build_log_parser(
         "verify",
@@ -273,11 +276,10 @@ def _read_witnesses(source: str | None, cluster: KubectlClient) -> list[Witness]
 
 
 def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet: bool = False) -> T:
-    """Calls `process_entries` with the entries of a file, or of standard input (-), and returns its result.
+    """Calls `process_entries` with the entries of a log file, and returns its result.
 
-    `quiet` hides the progress.
-
-    Raises CountersignError if the file cannot be read.
+    The file `-` is standard input. `quiet` hides the progress. Raises CountersignError if the file
+    cannot be read.
     """
     if file == "-" and sys.stdin.isatty():
         raise CountersignError(

@@ -1,5 +1,6 @@
-"""`kubectl countersign protect`: sets stricter approval rules for one namespace, or for all
-namespaces with a label.
+"""`kubectl countersign protect` sets the approval rules of namespaces.
+
+The rules apply to one namespace, or to all namespaces with a label.
 """
 
 import re
@@ -31,9 +32,7 @@ _DEFAULT_OWN_WORK: Final = "24h"
 _MAX_NAMES_LISTED: Final = 20
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _RESERVED_NAMES: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
-"""Namespace names that cannot be used as their environment's name, because another environment has
-that name.
-"""
+"""Namespace names that their environment cannot take, because another environment has that name."""
 
 _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
@@ -234,10 +233,10 @@ def get_existing_environment(
 def describe_covered_namespaces(
     cluster: KubectlClient, document: JsonObject, labels: Mapping[str, str]
 ) -> Iterator[str]:
-    """Yields lines that list the namespaces in the environment, and uncovered ones that look like
-    production.
+    """Yields a line that lists the namespaces in the environment.
 
-    Raises CountersignError.
+    A second line lists the namespaces that look like production but are not covered, if there are
+    any. Raises CountersignError.
     """
     from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
@@ -262,8 +261,8 @@ def check_enough_reviewers(cluster: KubectlClient, document: JsonObject) -> None
     able = [
         each.name for each in people if each.keys and (not teams or set(teams) & set(each.teams))
     ]
-    # Require one more reviewer than the quorum, because a reviewer who asks to register another
-    # Reviewer cannot approve their own request.
+    # If all reviewers are eligible, require one more than the quorum, because a reviewer who asks
+    # to register another Reviewer cannot approve their own request.
     spare = 1 if len(able) == len(people) else 0
     if len(able) < required + spare:
         why = " One more is needed, because nobody may approve their own request." if spare else ""

@@ -1,8 +1,9 @@
-"""`kubectl countersign report`: counts the changes that required approval, those that would have
-outside Audit mode, and how long reviewers took to approve.
+"""`kubectl countersign report` counts the changes that were denied or required approval.
+
+It also counts those that only Audit mode allowed, and shows how long reviewers took to approve.
 
 It reads change requests, which the cluster keeps for a limited time (chart value keepEnded), or a
-stored decision log of any length.
+decision log of any length from a file or standard input.
 """
 
 import contextlib
@@ -52,8 +53,9 @@ _COLUMN_TITLES: Final = (
 
 _MAX_LOSS_COUNT: Final = 2**31
 _DEFAULT_RETENTION: Final = timedelta(days=7, minutes=1)
-"""How long a cluster keeps ended change requests by default, plus a minute so that it exceeds the
-default of --since.
+"""How long a cluster keeps ended change requests by default, plus a minute.
+
+The extra minute makes it exceed the default of --since.
 """
 
 
@@ -69,8 +71,9 @@ class ReportedChange:
     approved: bool = False
     rejected: bool = False
     losses: Mapping[str, int] | None = None
-    """The losses, named as in a change request. None if they were not counted, or the record is
-    from an older version.
+    """The losses, named as in a change request.
+
+    It is None if they were not counted, or if the record is from an older version.
     """
     signed_at: datetime | None = None
     """The time of the last signature. It is only used if the change was approved."""
@@ -209,8 +212,9 @@ def report_command(arguments: Sequence[str]) -> int:
 
 
 def build_report_rows(changes: Iterable[ReportedChange]) -> list[ReportRow]:
-    """One row per requester and set of environments. Those that required approval most often come
-    first.
+    """Returns one row for each requester and set of environments.
+
+    The rows with the most denied changes come first.
     """
     found: dict[tuple[str, str], list[ReportedChange]] = {}
     for case in changes:
@@ -224,8 +228,9 @@ def build_report_rows(changes: Iterable[ReportedChange]) -> list[ReportRow]:
 def _read_changes_from_cluster(
     cluster: KubectlClient, since: datetime
 ) -> tuple[list[ReportedChange], list[str]]:
-    """The changes, and a note for each kind of data that only the decision log has. Raises
-    KubectlError.
+    """Returns the changes, and a note for each kind of data that only the decision log has.
+
+    Raises KubectlError.
     """
     requests, environments = run_concurrently(
         lambda: cluster.run_json("get", f"changerequests.{GROUP}"),

@@ -145,10 +145,10 @@ def _wait_until_resumed(
     suspension_ids: Mapping[str, str],
     sleep: Callable[[float], None],
 ) -> None:
-    """Waits until the operator removes the suspensions, which it does once a dry run shows that the
-    API server no longer enforces them.
+    """Waits until the operator removes the suspensions.
 
-    Raises CountersignError.
+    The operator does that once a dry run shows that the API server no longer enforces them. Raises
+    CountersignError.
     """
     end = clock.monotonic() + _TIMEOUT_SECONDS
     while True:

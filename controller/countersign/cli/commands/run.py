@@ -1,5 +1,6 @@
-"""`kubectl countersign run` and `kubeconfig`: start an agent under its own identity, not under the
-user's.
+"""`kubectl countersign run` and `kubeconfig` give an agent its own identity instead of the user's.
+
+`run` starts the agent. `kubeconfig` only prints its credentials.
 """
 
 import argparse

@@ -1,5 +1,6 @@
-"""`kubectl countersign show`: describes change requests, with the same facts in the same order as
-the web UI.
+"""`kubectl countersign show` describes change requests.
+
+It shows the same facts in the same order as the web UI.
 """
 
 import re

@@ -1,5 +1,6 @@
-"""Lets a reviewer read change requests in a terminal and sign a decision on them, and shows whether
-the approval was counted.
+"""Lets a reviewer read change requests in a terminal, and sign a verdict on them.
+
+Afterwards it shows whether the operator has counted the Approvals.
 """
 
 import time
@@ -106,10 +107,10 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         return max(worst, process_each_request(_split_into_batches(asked), self._sign_batch))
 
     def _check_request_is_signable(self, document: JsonObject) -> _SignableRequest | int:
-        """Checks that the request is open, that this reviewer can sign it, and that its statement
-        matches its fields.
+        """Checks that the request is open, and that this reviewer can sign it.
 
-        Returns an exit status instead if the request needs no signature from this reviewer.
+        It also checks that the request's statement matches its fields. Returns an exit status
+        instead of the request if it needs no signature from this reviewer.
         """
         request, me = parse_change_request_view(document), get_name(self.reviewer)
         name, outcome, message = request.name, request.outcome, request.message
@@ -129,8 +130,10 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         return _SignableRequest(request, render_verified_text_to_sign(document))
 
     def _sign_batch(self, batch: Sequence[_SignableRequest]) -> int:
-        """Shows the requests, asks the reviewer to confirm, and signs once. Then creates an
-        Approval for each request, and waits until the operator has counted them.
+        """Shows the requests, signs them with one signature, and creates an Approval for each.
+
+        To approve, the reviewer must first answer a prompt. At the end, this method waits until the
+        operator has counted the Approvals.
         """
         requests = [each.request for each in batch]
         if len(batch) == 1:
@@ -275,8 +278,9 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         signature: str,
         signed_list_lines: Sequence[str],
     ) -> Sequence[str]:
-        """Returns the names of the requests whose Approval was accepted. Raises CountersignError if
-        none was.
+        """Creates the Approvals, and returns the names of the requests whose Approval was accepted.
+
+        Raises CountersignError if none was.
         """
         failed: dict[str, CountersignError] = {}
 
@@ -347,7 +351,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
     def _print_signing_result(
         self, request_names: Sequence[str], counted_requests: Sequence[RequestView]
     ) -> None:
-        """Prints what the signature has changed. `request_names` are all requests that were signed."""
+        """Prints what the signature has changed. `request_names` are all the signed requests."""
         recorded = Success(
             f"You {self._verdict_in_past_tense} {'it' if len(request_names) == 1 else 'them'}."
         )
@@ -409,7 +413,7 @@ def _explain_approval_error(error: KubectlError) -> CountersignError:
 
 
 def check_reviewer_can_confirm_own_request(reviewer_name: str, request: RequestView) -> None:
-    """Raises CountersignError if the request's status shows that this reviewer cannot confirm it."""
+    """Raises CountersignError if the request's status shows that the reviewer cannot confirm it."""
     if request.eligible_reviewers is not None and not request.awaits_self_confirmation_by(
         reviewer_name
     ):
@@ -432,14 +436,15 @@ def _split_into_batches(
 
 
 def get_keys_for_verdict(verdict: ReviewerVerdict, reviewer: JsonObject) -> Sequence[JsonObject]:
-    """The reviewer's registered keys that are valid for this verdict."""
+    """The keys that the reviewer has registered for this verdict, including expired ones."""
     view = read_reviewer(reviewer)
     return view.confirming_keys if verdict is ReviewerVerdict.CONFIRM else view.keys
 
 
 def format_registered_keys(reviewer: JsonObject, verdict: ReviewerVerdict) -> str:
-    """Lists the keys that are valid for this verdict, with name, fingerprint (as `ssh-keygen -l`
-    shows it) and expiry.
+    """Lists the keys that are registered for this verdict, with name, fingerprint and expiry.
+
+    The fingerprint is the one that `ssh-keygen -l` shows.
     """
     from countersign.signatures.ssh_key import parse_public_key  # noqa: PLC0415  # Imported lazily for a fast start; already loaded at this point
 

@@ -46,8 +46,9 @@ _EXAMPLES: Final = """\
   {program} suspend --all       suspend every agent that is currently registered"""
 _POLL_SECONDS: Final = 0.1
 _EXPECTED_SECONDS: Final = 1.5
-"""How long a suspension usually takes. The API server reloads admission policies about once a
-second.
+"""How long a suspension usually takes.
+
+The API server reloads admission policies about once a second.
 """
 _LEASE_RENEWAL_SECONDS: Final = 5.0
 """A running operator renews its Lease within this time, since it does so every two seconds."""
@@ -61,7 +62,7 @@ _NO_OPERATOR: Final = "No operator is running, so the suspension takes effect on
 
 
 def suspend_command(arguments: Sequence[str]) -> int:
-    """Exit status 0: the agents are suspended. 1: one of them may still write."""
+    """Exit status 0: the agents are suspended. 1: one of them is unknown or may still write."""
     parser = build_command_parser(
         "suspend",
         "Stop an agent: the API server denies its writes, exec, attach and port-forward. It can still read.",
@@ -133,8 +134,9 @@ def suspend_agents(
 def _patch_identity_statuses(
     cluster: KubectlClient, names: Sequence[str], body: JsonObject, *flags: str
 ) -> list[KubectlError]:
-    """Patches the status of each AgentIdentity. Returns the errors, each of which may concern
-    several identities.
+    """Patches the status of each AgentIdentity, and returns the errors.
+
+    One error may concern several identities.
     """
 
     def patch_batch(batch: Sequence[str]) -> KubectlError | None:
@@ -209,7 +211,10 @@ def _wait_until_suspended(
     stored_suspensions: Mapping[str, Suspension],
     sleep: Callable[[float], None],
 ) -> _SuspensionResult:
-    """Repeats a dry run until it proves that each suspension is in force. Raises CountersignError."""
+    """Repeats a dry run until it proves that each suspension is in force.
+
+    It gives up after `_TIMEOUT_SECONDS`, or if no operator is running. Raises CountersignError.
+    """
     began, waiting, fault = clock.monotonic(), list(stored_suspensions), ""
     operator = _OperatorLivenessCheck(cluster, terminal, clock)
     while waiting and not fault:
@@ -243,8 +248,9 @@ def _wait_until_suspended(
 
 
 class _OperatorLivenessCheck:
-    """Detects a stopped operator by comparing two reads of its Lease, so that this machine's clock
-    does not matter.
+    """Detects a stopped operator.
+
+    It compares two reads of the operator's Lease, so that this machine's clock does not matter.
     """
 
     def __init__(self, cluster: KubectlClient, terminal: Terminal, clock: Clock) -> None:

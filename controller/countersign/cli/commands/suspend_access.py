@@ -1,5 +1,6 @@
-"""Helpers for `suspend`: reads whether the operator is running and what RBAC grants the agents, and
-prints what the user still has to do.
+"""Reads for `suspend` whether the operator is running, and what RBAC grants the agents.
+
+It also prints what the user still has to do.
 """
 
 import shlex
@@ -124,8 +125,9 @@ class AgentPermissions:
     def print_ways_to_bypass_suspension(
         self, terminal: Terminal, agent_names: Sequence[str]
     ) -> bool:
-        """Returns False if one of the agents can bypass its suspension, or if that could not be
-        checked.
+        """Prints how the agents can bypass their suspensions.
+
+        Returns False if one of them can, or if that could not be checked.
         """
         is_closed = True
         for name in agent_names:
@@ -172,7 +174,10 @@ class AgentPermissions:
     def _is_bypass_allowed_by_api_server(
         self, identity: AgentIdentity, rbac_bypass: OpenBypass
     ) -> bool:
-        """False only if the API server denies what RBAC grants, as with Countersign's authorizer."""
+        """Returns False only if the API server denies what RBAC grants.
+
+        That happens, for example, with Countersign's authorizer.
+        """
         assert self.rbac is not None
         # Reverse the list of the agent's users, so that the anonymous user is checked last.
         users = list_users_agent_can_act_as(identity, self.rbac)[::-1]

@@ -1,5 +1,4 @@
-"""`kubectl countersign wait`: waits until reviewers have decided, then runs the denied command
-again.
+"""`kubectl countersign wait` waits for approval, and then runs the denied command again.
 
 After an interruption, running the same command line continues. It only needs the permission to read
 change requests.
