@@ -178,8 +178,8 @@ class Connection(HttpToolsProtocol):
 def get_common_name(certificate: Mapping[str, Any] | None) -> str:
     """Returns the common name in a verified certificate.
 
-    `certificate` is what `getpeercert` returns. The result is "" without a certificate, or if it has
-    no common name or several.
+    `certificate` is what `getpeercert` returns. The result is "" without a certificate, or if it
+    has no common name or several.
     """
     subject = (certificate or {}).get("subject", ())
     names = [value for part in subject for kind, value in part if kind == "commonName"]
