@@ -1,5 +1,6 @@
-"""Defines what an approval covers when it grants an agent access to a ServiceAccount
-(docs/reference/decision-rules.md, Access that reviewers can approve).
+"""Defines what an approval covers when it grants an agent access to a ServiceAccount.
+
+The manual lists these acts (docs/reference/decision-rules.md, Access that reviewers can approve).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
@@ -39,8 +40,9 @@ _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
 def build_exec_access_request(rule_context: RuleContext) -> AccessRequest:
-    """Return the access to approve for a pod. `exec` and `attach` are the same act, whatever the
-    command.
+    """Return the access to approve for a pod.
+
+    `exec` and `attach` are the same act, whatever the command.
     """
     uid = get_uid(rule_context.related_object)
     sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(rule_context)}."
@@ -66,8 +68,9 @@ def build_token_access_request(rule_context: RuleContext) -> AccessRequest:
 
 
 def build_workload_access_request(rule_context: RuleContext) -> AccessRequest:
-    """Return the access to approve for a workload. Creating it and updating it to the same content
-    are the same act.
+    """Return the access to approve for a workload.
+
+    Creating it and updating it to the same content are the same act.
     """
     bound, lines = extract_workload_fields_to_sign(rule_context)
     sentence = (
@@ -82,7 +85,8 @@ def build_workload_access_request(rule_context: RuleContext) -> AccessRequest:
 
 def extract_workload_fields_to_sign(rule_context: RuleContext) -> tuple[Json, tuple[str, ...]]:
     """Return the workload's fields that the signature covers, and human-readable lines for them.
-    For a custom resource, that is the whole spec.
+
+    For a custom resource, the signature covers the whole spec.
     """
     request = rule_context.request
     if request.resource not in BUILT_IN_POD_KINDS.get(request.group, ()):

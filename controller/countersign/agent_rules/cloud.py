@@ -1,5 +1,6 @@
-"""Evaluates the use of a ServiceAccount that a cloud provider trusts, by agents and by people who
-need approval (docs/agents/cloud-access.md).
+"""Evaluates the use of a ServiceAccount that a cloud provider trusts.
+
+This applies to agents, and to people who need approval (docs/agents/cloud-access.md).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
@@ -159,8 +160,10 @@ def evaluate_pod_exec(rule_context: RuleContext) -> Finding:
 
 
 def evaluate_annotation_change(rule_context: RuleContext) -> Finding:
-    """Evaluate a change to a cloud ServiceAccount's annotations. Creating it counts too, since the
-    cloud provider trusts its name and not its UID.
+    """Evaluate a change to a cloud ServiceAccount's annotations.
+
+    Creating the ServiceAccount counts too, since the cloud provider trusts its name and not its
+    UID.
     """
     old, new = (
         _get_annotations_needing_approval(rule_context.request.old_object),

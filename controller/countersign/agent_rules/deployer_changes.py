@@ -1,5 +1,7 @@
-"""Conditions that detect which writes to Flux's objects affect what Flux applies or prunes, and
-which writes resume a Flux or Argo CD object. deployer_argo_cd.py has the rest of Argo CD.
+"""Conditions that detect which writes to Flux's objects affect what Flux applies or prunes.
+
+Further conditions detect which writes resume a Flux or Argo CD object. deployer_argo_cd.py has the
+rest of Argo CD.
 
 The lists name the harmless fields, so a field that a later version adds counts as having an effect.
 """

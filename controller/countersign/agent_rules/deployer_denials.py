@@ -1,5 +1,6 @@
-"""Denials of writes to Flux and Argo CD objects. Each names the fields that caused it, and the form
-that agents may use if there is one.
+"""Denials of writes to Flux and Argo CD objects.
+
+Each names the fields that caused it, and the form that agents may use if there is one.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -52,7 +53,10 @@ _RESTRICTIONS: Final = {
 
 
 def explain_restricted_fields(request: Request) -> str:
-    """Name the restricted fields that the request writes, and say what to do. "" if it writes none."""
+    """Name the restricted fields that the request writes, and say what to do.
+
+    Return "" if it writes none.
+    """
     if request.old_object is None or request.object is None:
         return f"Denied because of: the spec of a new object. {PROPOSE_IN_GIT_HINT}"
     if request.kind == APPLICATIONS:

@@ -21,8 +21,9 @@ _SUSPENDED, _EDITED = "suspended", "edited"
 
 
 def build_sync_suspension_history_name(request: Request) -> str:
-    """Return the history entry's name for an update that leaves its object suspended, or "" for any
-    other request.
+    """Return the history entry's name for a change of the spec that leaves its object suspended.
+
+    Return "" for any other request.
     """
     if request.kind not in SUSPENDABLE or request.old_object is None or request.object is None:
         return ""

@@ -57,8 +57,9 @@ def _trim_struct(value: Any) -> Any:
 
 
 def _trim_status(status: JsonObject) -> Json:
-    """The status also has empty structs at any depth. Argo CD acts on the source of its last
-    operation, so that is trimmed like the spec's.
+    """Trim the status, which also has empty structs at any depth.
+
+    Argo CD acts on the source of its last operation, so that is trimmed like the spec's.
     """
     trimmed = _drop_empty_members(status)
     if isinstance(state := status.get("operationState"), Mapping):

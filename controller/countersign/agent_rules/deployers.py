@@ -1,5 +1,7 @@
-"""Evaluates an agent's writes to Flux and Argo CD objects like a workload that runs as the
-ServiceAccount that applies their manifests (docs/installation/flux-or-argo-cd.md).
+"""Evaluates an agent's writes to Flux and Argo CD objects.
+
+Such an object counts as a workload that runs as the ServiceAccount that applies its manifests
+(docs/installation/flux-or-argo-cd.md).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
@@ -61,9 +63,7 @@ def parse_changed_source(request: Request) -> FluxSourceConsumer:
 
 
 def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
-    """A Flux source is evaluated like the most privileged Kustomization or HelmRelease that deploys
-    from it.
-    """
+    """Evaluate a source like the most privileged Kustomization or HelmRelease that uses it."""
     privileged = []
     for consumer in rule_context.consumers:
         namespace = consumer.reference.namespace
@@ -127,7 +127,7 @@ def evaluate_gitops_sync_resume(rule_context: RuleContext) -> Finding:
 
 
 def _describe_new_spec(rule_context: RuleContext) -> tuple[str, ...]:
-    """Describe the whole new spec rather than a diff, since the digest does not cover the old spec."""
+    """Describe the whole new spec, not a diff, since the digest does not cover the old spec."""
     return format_change_lines({}, {"spec": get_mapping(rule_context.request.object, "spec")})
 
 

@@ -1,5 +1,4 @@
-"""Compiles the agent rules into webhook configuration entries that select the requests that match a
-rule.
+"""Compiles the agent rules into webhook entries that select the requests that match a rule.
 
 Where the webhook cannot be called, admission policies deny the same requests instead:
 
@@ -235,8 +234,7 @@ def _build_cloud_webhooks_for_humans(
     agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
 ) -> Iterator[Json]:
-    """Yield webhook entries for the cloud accounts of environments in which people also need
-    approval.
+    """Yield webhook entries for the cloud accounts of environments in which people need approval.
 
     Kubelets and controllers never match them.
     """
@@ -395,8 +393,9 @@ def _build_agent_rules_webhook(
     agent_shard: AgentShard,
     filter_inputs: RuleFilterInputs,
 ) -> Json:
-    """Build an entry with a single match condition. The API server evaluates every condition for
-    every requester, but short-circuits within one.
+    """Build an entry with a single match condition.
+
+    The API server evaluates every condition for every requester, but short-circuits within one.
     """
     meets = " || ".join(
         _render_rule_match_cel(row, asks, agent_rules, filter_inputs) for row, asks in agent_rules
@@ -473,8 +472,9 @@ def _render_rule_match_cel(
     webhook_rules: _RulesWithOperations,
     filter_inputs: RuleFilterInputs,
 ) -> str:
-    """Return CEL that checks whether a request that the entry's resource rules selected also
-    matches this agent rule.
+    """Return CEL that checks whether a request matches this agent rule.
+
+    It assumes that the entry's resource rules have selected the request.
     """
     others = {ask for _, each in webhook_rules for ask in each} - operations
     by_operations: dict[tuple[str, ...], set[_ResourceOperation]] = {}

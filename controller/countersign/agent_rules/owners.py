@@ -1,7 +1,8 @@
-"""The agent rule for the owners of new objects (docs/reference/decision-rules.md, Owners of workloads).
+"""The agent rule for the owners of new objects.
 
 Deleting an owner deletes what it owns. So a protected object may only have an owner whose deletion
-requires the same approval: a workload, or a custom resource that the operator will notice.
+requires the same approval: a workload, or a custom resource that the operator will notice
+(docs/reference/decision-rules.md, Owners of workloads).
 """
 
 from typing import Final

@@ -119,9 +119,7 @@ def _list_dangerous_permissions(rule_context: RuleContext) -> tuple[RbacPermissi
 
 
 def _grant_covers_privileged_account(rule_context: RuleContext) -> bool:
-    """Whether the granted permissions would apply cluster-wide or in a namespace that has a
-    privileged ServiceAccount.
-    """
+    """Whether the grant is cluster-wide, or in a namespace with a privileged ServiceAccount."""
     return (
         not rule_context.request.namespace
         or not rule_context.privileged_accounts.namespaces.isdisjoint(
@@ -137,9 +135,7 @@ def render_privileged_role_cel(filter_inputs: RuleFilterInputs) -> str:
 
 
 def render_privileged_binding_cel(filter_inputs: RuleFilterInputs) -> str:
-    """Return CEL that checks whether the binding refers to a role that may grant dangerous
-    permissions.
-    """
+    """Return CEL that checks whether the binding's role may grant dangerous permissions."""
     name, privileged_accounts = "object.roleRef.name", filter_inputs.privileged_accounts
     wide = f"{filter_inputs.render_in_list_cel(privileged_accounts.any_namespace_roles, name)} || {_render_privileged_namespace_cel(filter_inputs)} && {filter_inputs.render_in_list_cel(privileged_accounts.cluster_wide_roles - privileged_accounts.any_namespace_roles, name)}"
     return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {filter_inputs.render_namespaced_name_match_cel(privileged_accounts.roles, name)})'

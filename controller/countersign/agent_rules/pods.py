@@ -1,6 +1,4 @@
-"""Expressions that find the pod spec in each workload kind, the pod's ServiceAccount, and whether
-the pod has access to its node.
-"""
+"""Expressions that find a workload's pod spec, its ServiceAccount, and its access to the node."""
 
 from functools import reduce
 from typing import Final
@@ -42,8 +40,9 @@ def _select_pod_spec(workload: CelTerm) -> CelTerm:
 
 
 def has_node_access(pod: CelTerm) -> CelTerm:
-    """Whether the pod can access its node, which holds the credentials of the kubelet and of all
-    its pods.
+    """Whether the pod can access its node.
+
+    The node holds the credentials of the kubelet and of all its pods.
     """
     containers = reduce(CelTerm.__add__, (pod.get_field(kind, []) for kind in CONTAINERS))
     return join_terms_with_or(

@@ -1,5 +1,6 @@
-"""Evaluates requests that delete or empty a Secret when the history does not record Secret contents
-(docs/operations/undo.md).
+"""Evaluates requests that delete or empty a Secret whose contents the history does not record.
+
+docs/operations/undo.md describes the history.
 
 Existing signatures cannot be migrated, so never change the digest that this module computes.
 """
@@ -44,8 +45,9 @@ def render_requester_is_not_creator_cel(_: RuleFilterInputs) -> str:
 
 
 def evaluate_secret_erasure(rule_context: RuleContext) -> Finding:
-    """Deleting and emptying a Secret are the same act. The approval covers the Secret's UID, since
-    a digest of the data could reveal the values.
+    """Evaluate deleting or emptying a Secret, which are the same act.
+
+    The approval covers the Secret's UID, since a digest of the data could reveal the values.
     """
     request = rule_context.request
     metadata_checks = (

@@ -65,7 +65,8 @@ STATUSES: Final = ResourceRule("*", ["*/status"], _UPDATE)
 _FLUX_STATUSES: Final = [
     GroupResource(kind.group, f"{kind.resource}/status") for kind in (*FLUX, *SOURCES.values())
 ]
-"""Flux prunes what the inventory in a status lists, and downloads the artifact that a status names."""
+"""Flux prunes what the inventory in a status lists, and downloads the artifact that a status names.
+"""
 
 _VOLUMES: Final = ["persistentvolumes"]
 _STATEFUL_SETS: Final = [ResourceRule("apps", ["statefulsets"], _UPDATE)]
@@ -294,8 +295,8 @@ _AGENT_RULES: Final = (
         deployers.evaluate_gitops_sync_resume,
         lookup=RuleLookup.SUSPENSION,
     ),
-    # These rules have a `evaluator`, like all rules about ServiceAccounts, because `undo` restores the
-    # objects that such rules cover after an approved deletion.
+    # These rules have an `evaluator`, like all rules about ServiceAccounts, because `undo` restores
+    # the objects that such rules cover after an approved deletion.
     AgentRule(
         "FluxAsAdmin",
         build_rules_for_kinds(FLUX, _WRITE),
@@ -383,7 +384,7 @@ _CLOUD_DENIAL: Final = f"{cloud.CLOUD_TRUST_NOTE}, so using it requires approval
 def _derive_cloud_rule_from_agent_rule(
     agent_rule_name: str, evaluator: Callable[[RuleContext], Finding]
 ) -> AgentRule:
-    """Return a cloud-account rule that matches the same requests as the agent rule `agent_rule_name`."""
+    """Return a cloud-account rule that matches the same requests as the rule `agent_rule_name`."""
     [row] = (each for each in _AGENT_RULES if each.name == agent_rule_name)
     narrow = (
         cloud.build_cloud_account_cel_filter(row.account) if row.account and not row.reads else None

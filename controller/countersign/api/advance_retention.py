@@ -40,7 +40,7 @@ class AdvanceRetention(NamedTuple):
     period: timedelta
     """The environment's `keepDeleted`."""
     storage_class: str
-    """The volume's StorageClass when it was first retained. Agents may change the volume's field."""
+    """The volume's StorageClass when it was first retained. Agents may change that field."""
     namespace: str
     claim: str
     uid: str

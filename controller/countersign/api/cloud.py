@@ -1,5 +1,6 @@
-"""ServiceAccounts that a cloud provider trusts, and the lifetime of their tokens and sessions
-(docs/agents/cloud-access.md).
+"""ServiceAccounts that a cloud provider trusts, and the lifetime of their tokens and sessions.
+
+docs/agents/cloud-access.md explains them.
 """
 
 import re

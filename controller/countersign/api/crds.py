@@ -1,5 +1,6 @@
-"""The CRDs, generated from the models of api/v1alpha1; tests/chart/manifests.py writes them
-into the chart.
+"""The CRDs, generated from the models of api/v1alpha1.
+
+tests/chart/manifests.py writes them into the chart.
 
 They are structural and closed: the API server drops unknown fields, or rejects them under strict
 field validation.
@@ -39,8 +40,10 @@ def _build_model_crd(kind: Kind) -> Schema:
 
 
 def build_log_segment_crd() -> Schema:
-    """The operator creates this CRD, and the chart lacks it. A running Countersign denies new CRDs
-    in its API group to everybody else, so a GitOps tool could not apply an upgrade that adds one.
+    """Return the CRD of DecisionLogSegment, which the operator creates and the chart lacks.
+
+    A running Countersign denies new CRDs in its API group to everybody but the operator, so a
+    GitOps tool could not apply an upgrade that adds one.
 
     It is in no category, because `kubectl get countersign` should not list hundreds of segments.
     """
@@ -134,9 +137,7 @@ def _build_root_schema(kind: Kind) -> Schema:
 
 
 def _to_structural_schema(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
-    """Convert a JSON schema to a Kubernetes structural schema, which has no references and no null
-    type.
-    """
+    """Convert a JSON schema to a Kubernetes structural schema, without references or null types."""
     schema = _resolve_references(schema, defs)
     result: Schema = {}
     shape: list[dict[str, str]] = []
@@ -175,8 +176,9 @@ def _to_structural_schema(schema: Mapping[str, Any], defs: Mapping[str, Schema])
 
 
 def _resolve_references(schema: Mapping[str, Any], defs: Mapping[str, Schema]) -> Schema:
-    """Replace `$ref` and `X | None` with the schema that they refer to. Sibling keywords take
-    precedence.
+    """Replace `$ref` and `X | None` with the schema that they refer to.
+
+    Sibling keywords take precedence.
     """
     if "$ref" in schema:
         target = defs[schema["$ref"].removeprefix("#/$defs/")]

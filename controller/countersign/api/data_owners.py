@@ -117,7 +117,10 @@ DATA_OWNERS: Final[Mapping[GroupResource, DataOwner]] = {row.resource: row for r
 
 
 def deletes_data_with_object(kind: GroupResource, document: JsonObject) -> bool:
-    """Without one of Argo CD's finalizers, deleting an Application leaves all that it has deployed."""
+    """Whether deleting this object also deletes its data.
+
+    Without one of Argo CD's finalizers, deleting an Application leaves all that it has deployed.
+    """
     if kind != APPLICATIONS:
         return True
     finalizers = get_list(document, "metadata", "finalizers")
@@ -152,8 +155,9 @@ Teams can configure more kinds.
 
 @dataclass(frozen=True, slots=True)
 class ObservedOwners:
-    """Additional owners of data or workloads that the operator has discovered: entire kinds, and
-    individual objects of common kinds, by UID.
+    """Additional owners of data or workloads that the operator has discovered.
+
+    They are entire kinds, and individual objects of common kinds, by UID.
     """
 
     kinds: frozenset[GroupResource] = frozenset()

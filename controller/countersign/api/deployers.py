@@ -75,8 +75,9 @@ class FluxSourceConsumer:
 
 
 def identify_gitops_tool(account: str) -> str:
-    """The tool that installs a ServiceAccount of this name, or "". Charts and operators put the
-    name of their release in front.
+    """The tool that installs a ServiceAccount of this name, or "".
+
+    Only the end of the name counts, since charts and operators put their release's name in front.
     """
     if account.endswith(_ARGO_CD_ACCOUNTS):
         return "Argo CD"

@@ -58,8 +58,9 @@ class Intent:
 
 
 def parse_cloud_intent_annotation(annotation: str) -> Intent | None:
-    """Parse the intent annotation. Return None if it is malformed, or if a plan does not list its
-    most severe actions.
+    """Parse the intent annotation.
+
+    Return None if it is malformed, or if a plan does not list its most severe actions.
     """
     try:
         document = json.loads(annotation) if annotation else {"command": ""}

@@ -1,7 +1,7 @@
-"""The custom resource DecisionLogSegment, in which the cluster stores the decision log
-(decision_log/stored).
+"""The custom resource DecisionLogSegment, in which the cluster stores the decision log.
 
-Only Countersign writes it, so it has neither a status nor a model that explains mistakes.
+Only Countersign writes it (decision_log/stored), so it has neither a status nor a model that
+explains mistakes.
 """
 
 from datetime import timedelta

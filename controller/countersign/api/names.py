@@ -1,5 +1,6 @@
-"""Names that cannot change between releases, since signatures, labels and people's manifests
-contain them.
+"""Names that cannot change between releases.
+
+Signatures, labels and people's manifests contain them.
 """
 
 from typing import Final, Literal, TypeAlias
@@ -36,8 +37,8 @@ both may have the same username.
 """
 PERSON_PREFIX: Final = "person:"
 ANNOTATION_CREATED_AS: Final = f"{GROUP}/created-as"
-"""Names the object to which the creator annotation applies, so that a copy of both on another object
-has no effect (decision/own_work.py).
+"""Names the object to which the creator annotation applies, so that a copy of both on another
+object has no effect (decision/own_work.py).
 """
 
 ANNOTATION_ENVIRONMENTS: Final = f"{GROUP}/environments"
@@ -52,7 +53,9 @@ ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
 ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
-"""Annotations on a ChangeRequest (docs/reference/decision-rules.md, Who may write what). Lists have one item per line.
+"""Annotations on a ChangeRequest (docs/reference/decision-rules.md, Who may write what).
+
+Lists have one item per line.
 """
 REASON_TARGET_CHANGED: Final = "TargetChanged"
 """The condition reason of a change request whose target has changed since the request was opened.
@@ -94,8 +97,8 @@ anybody may have deleted. The PVC's UID follows it.
 LABEL_HISTORY: Final = f"{GROUP}/history"
 """The label on each history entry (features/undo/history/entry.py)."""
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""The plugin of b34ebe07 sets this label on an object, so that the history records the object before
-`undo --replace` replaces it.
+"""The plugin of b34ebe07 sets this label on an object, so that the history records the object
+before `undo --replace` replaces it.
 """
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"

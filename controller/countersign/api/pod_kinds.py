@@ -1,5 +1,6 @@
-"""Kinds whose controllers create pods, or act as a ServiceAccount that the object names. Also lists
-the Linux capabilities that are safe for a pod.
+"""Kinds whose controllers create pods, or act as a ServiceAccount that the object names.
+
+This module also lists the Linux capabilities that are safe for a pod.
 """
 
 from typing import Final

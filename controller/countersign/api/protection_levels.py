@@ -57,16 +57,12 @@ def _find_strictest_protection_level(environments: Iterable[ProtectedEnvironment
 
 
 def list_label_values_for_enforce_mode(protection_levels: Collection[ProtectFrom]) -> list[str]:
-    """Return the label values of namespaces in which an environment with one of these levels is in
-    Enforce mode.
-    """
+    """Return the label values of namespaces in which one of these levels is in Enforce mode."""
     return [value for (strict, _), value in _LABEL_VALUES.items() if strict in protection_levels]
 
 
 def list_label_values_for_audit_mode(protection_levels: Collection[ProtectFrom]) -> list[str]:
-    """Return the label values of namespaces in which environments with these levels are only in
-    Audit mode.
-    """
+    """Return the label values of namespaces in which these levels are only in Audit mode."""
     return [
         value
         for (strict, whole), value in _LABEL_VALUES.items()

@@ -11,8 +11,9 @@ _UNITS: Final = {
 
 
 def parse_quantity_bytes(quantity: str) -> float:
-    """The size in bytes; 0 for a text that is no quantity
-    (https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/quantity/).
+    """Return the size in bytes, or 0 for a text that is no quantity.
+
+    https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/quantity/
     """
     found = re.fullmatch(r"(\d+(?:\.\d+)?(?:e\d+)?)([kMGTPE]?|[KMGTPE]i)", quantity)
     return float(found[1]) * _UNITS[found[2]] if found else 0.0

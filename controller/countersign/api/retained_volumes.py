@@ -1,5 +1,4 @@
-"""The annotation on the retained volumes of an approved deletion, and the deletion's retention
-record.
+"""The retention record of an approved deletion, and the annotation on its retained volumes.
 
 `undo` needs both to restore the data (docs/reference/decision-rules.md, Retention of deleted data).
 """

@@ -2,7 +2,8 @@
 
 - Released plugins parse these sentences, so the cluster still writes them, and their wording must
   not change. tests/e2e/test_released_plugins.py runs those plugins.
-- Today's code reads fields (api/status.py). It parses a status only if an earlier operator wrote it.
+- Today's code reads fields (api/status.py). It parses a status only if an earlier operator wrote
+  it.
 - kubectl prints only the text of a denial, without its `details.causes`. So the plugin recognises
   denials by the phrases below.
 """
@@ -53,8 +54,7 @@ def parse_confirmable_request_names(denial_messages: str) -> list[str]:
 
 
 def render_suspension_dry_run_denial(suspension_id: str) -> str:
-    """Return the message with which the admission policy denies a dry-run status update of a
-    suspended AgentIdentity.
+    """Return the policy's denial of a dry-run status update of a suspended AgentIdentity.
 
     Only an API server that has loaded the policy with this suspension returns it.
     """
@@ -62,8 +62,9 @@ def render_suspension_dry_run_denial(suspension_id: str) -> str:
 
 
 def parse_suspension_ids_from_denials(dry_run_errors: str) -> dict[str, str]:
-    """Return the enforced suspension ID for each AgentIdentity, parsed from the API server's errors
-    for dry-run status updates.
+    """Return the ID of the enforced suspension for each AgentIdentity.
+
+    `dry_run_errors` are the API server's errors for dry-run status updates.
     """
     return dict(_PROOF.findall(dry_run_errors))
 

@@ -1,7 +1,8 @@
-"""Where an agent's suspension is stored, and the messages about it (docs/operations/suspend-an-agent.md).
+"""Where an agent's suspension is stored, and the messages about it.
 
-It is stored in the status of the AgentIdentity. That way no GitOps sync overwrites it, writing it
-needs no webhook, RBAC can grant it without access to the spec, and earlier versions ignore it.
+A suspension (docs/operations/suspend-an-agent.md) is stored in the status of the AgentIdentity.
+That way no GitOps sync overwrites it, writing it needs no webhook, RBAC can grant it without access
+to the spec, and earlier versions ignore it.
 
 An annotation ends the suspension, since an approval cannot cover a status update.
 """

@@ -1,4 +1,4 @@
-"""Typed, read-only views of an AgentIdentity, a Reviewer and a ProtectedEnvironment, for the plugin.
+"""The plugin's typed, read-only views of an AgentIdentity, a Reviewer and a ProtectedEnvironment.
 
 They are named tuples, because importing the pydantic schemas takes longer than most commands run.
 They validate nothing, so they also read objects of older and newer versions: an absent field is

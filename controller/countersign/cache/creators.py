@@ -1,5 +1,6 @@
-"""Finds the creators of the objects that a deletion would remove, from the creator annotation on an
-object or on its owner.
+"""Finds the creators of the objects that a deletion would remove.
+
+It reads the creator annotation on an object, or on its owner.
 
 A StatefulSet's PVCs are created by its controller, so the StatefulSet's creator counts. A PVC that
 is bound to an older volume has no known creator, because the volume may hold older data.
@@ -33,10 +34,10 @@ ReadByName: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
 
 
 class CreatorFinder:
-    """Finds who created objects and PVCs. `volume` reads a PersistentVolume by name, and raises
-    CannotDecideError.
+    """Finds who created objects and PVCs.
 
-    `sets` are the namespace's StatefulSets (see `trim_stateful_set`).
+    `volume` reads a PersistentVolume by name, and raises CannotDecideError. `sets` are the
+    namespace's StatefulSets (see `trim_stateful_set`).
     """
 
     def __init__(
@@ -49,10 +50,9 @@ class CreatorFinder:
     async def find_creators(
         self, objects: Sequence[tuple[GroupResource, JsonObject]], pvcs: Sequence[JsonObject]
     ) -> Mapping[str, str]:
-        """Maps each creator's username to the name of one of their objects; "" stands for an
-        unknown creator.
+        """Maps each creator's username to the name of one of their objects.
 
-        Raises CannotDecideError.
+        "" stands for an unknown creator. Raises CannotDecideError.
         """
         owners = {
             get_string(owner, "uid")

@@ -32,8 +32,9 @@ class Discovery(NamedTuple):
 async def discover_namespaced_kinds(
     api: Api, kinds: Collection[GroupResource], *, timeout: float
 ) -> Discovery:
-    """Find those of the kinds that a namespace can contain. Raises ApiError if not even the groups
-    can be read.
+    """Find those of the kinds that a namespace can contain.
+
+    Raises ApiError if not even the groups can be read.
     """
     paths = {
         kind: BUILT_IN_API_PATHS[kind.group] for kind in kinds if kind.group in BUILT_IN_API_PATHS
@@ -65,7 +66,10 @@ async def discover_namespaced_kinds(
 async def discover_api_paths(
     api: Api, kinds: Collection[GroupResource], *, timeout: float
 ) -> Mapping[GroupResource, str]:
-    """For a decision that needs every one of the kinds. Raises ApiError if any group does not answer."""
+    """Find the paths of the namespaced kinds, for a decision that needs every one of them.
+
+    Raises ApiError if the group of any kind does not answer.
+    """
     found = await discover_namespaced_kinds(api, kinds, timeout=timeout)
     for error in found.errors.values():
         raise error

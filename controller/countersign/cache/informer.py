@@ -81,9 +81,7 @@ class Informer:
         return self._last_contact.keys()
 
     def handle_kopf_event(self, path: str, event: str, document: JsonObject) -> None:
-        """Passes an event from kopf to the listeners, unless a list has already shown a later
-        version.
-        """
+        """Passes kopf's event to the listeners, unless they know this or a later version."""
         key = get_namespaced_name(document)
         version = get_string(document, "metadata", "resourceVersion")
         known = self._object_versions[path].get(key, "")
@@ -92,8 +90,7 @@ class Informer:
             self._notify_listeners(path, event, document)
 
     def resync(self, path: str, *, mark_unsynced: bool = False) -> None:
-        """Lists again and resends all objects to the listeners, because one of them now needs other
-        fields.
+        """Lists again, and resends all objects, because one of the listeners needs other fields.
 
         With `mark_unsynced`, `check` fails until that is done.
         """
@@ -135,7 +132,10 @@ class Informer:
         }
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises CannotDecideError if a collection is not synced, or its watch was silent too long."""
+        """Raises CannotDecideError if a collection is not synced.
+
+        It also raises if the watch of a collection was silent for too long.
+        """
         for path in paths:
             if path not in self._last_contact:
                 raise CannotDecideError(f"{_plural_from_path(path)} are not synced yet.")
@@ -272,7 +272,9 @@ class WatchedState:
     """Provides snapshots of the cache, as long as the watches that fill it are fresh."""
 
     def __init__(self, watches: Informer, store: ClusterCache, *, whole: bool = False) -> None:
-        """With `whole`, there is no snapshot while the cache lacks a namespace label that an
+        """Registers the listeners that fill `store`.
+
+        With `whole`, there is no snapshot while the cache lacks a namespace label that an
         environment selects by. The webhook does not need this, because it does a live read before
         it allows a request.
         """
@@ -304,7 +306,9 @@ def _plural_from_path(path: str) -> str:
 
 
 def parse_resource_version(version: str) -> int:
-    """The resourceVersions of one collection can be compared as numbers (API concepts, "Resource
+    """Returns a resourceVersion as a number, or 0 if it is not one.
+
+    The resourceVersions of one collection can be compared as numbers (API concepts, "Resource
     versions").
     """
     return int(version) if version.isdecimal() else 0

@@ -27,8 +27,9 @@ class _KopfConnectionInfo(kopf.ConnectionInfo):
 
 
 class KopfWatcher:
-    """Forwards kopf's watch events to the informer; `run` it until cancelled. `identity` names this
-    process in kopf's log.
+    """Forwards kopf's watch events to the informer; `run` it until cancelled.
+
+    `identity` names this process in kopf's log.
     """
 
     def __init__(

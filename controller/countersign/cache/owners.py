@@ -76,7 +76,10 @@ class OwnerResolver:
     """
 
     def __init__(self, api: Api, read: Callable[[Target], Awaitable[JsonObject | None]]) -> None:
-        """`read`: returns the live object, or None if it no longer exists. Raises CannotDecideError."""
+        """`read` returns the live object, or None if it no longer exists.
+
+        It raises CannotDecideError.
+        """
         self._api = api
         self._read = read
         self._served: dict[str, Sequence[JsonObject]] = {}

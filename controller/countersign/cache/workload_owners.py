@@ -1,5 +1,6 @@
-"""Finds the workloads, Services and Ingresses that the garbage collector deletes with an object of
-an unprotected kind (docs/reference/decision-rules.md, Owners of workloads).
+"""Finds the workloads, Services and Ingresses that an object of an unprotected kind owns.
+
+The garbage collector deletes them with it (docs/reference/decision-rules.md, Owners of workloads).
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

@@ -119,10 +119,11 @@ _FORMAT_HINTS: Final = (
 def extract_records(
     log_entries: Iterable[str], should_skip_line: Callable[[str], bool] | None = None
 ) -> Iterator[ExtractedRecord]:
-    """Yields the records of a log. `should_skip_line` is asked only about lines that are exactly as the webhook
-    wrote them.
+    """Yields the records of a log.
 
     Other text is ignored, because `kubectl logs` mixes in what the processes write to stderr.
+    `should_skip_line` is asked only about lines that are exactly as the webhook wrote them.
+
     Raises NoRecordError at the end if there was no record.
     """
     start, any_record = "", False
@@ -242,8 +243,9 @@ def _is_decision_log_record(value: Json) -> bool:
 
 
 def _restore_google_cloud_timestamp(value: Json) -> Json:
-    """Puts the time back into a record from Google Cloud, which stores it outside of the record and
-    without trailing zeros.
+    """Puts the time back into a record from Google Cloud.
+
+    Google Cloud stores it outside of the record, and without trailing zeros.
     """
     payload, time = value.get("jsonPayload"), value.get("timestamp")
     if not isinstance(payload, dict) or "time" in payload or not isinstance(time, str):

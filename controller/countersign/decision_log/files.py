@@ -1,6 +1,4 @@
-"""Reads log files in the forms in which people save them: compressed, in UTF-16, or as one large
-JSON document.
-"""
+"""Reads log files as people save them: compressed, in UTF-16, or as one large JSON document."""
 
 import contextlib
 import io
@@ -125,8 +123,10 @@ def _join_split_lines(text: io.TextIOWrapper, line: str) -> Iterator[str]:
 def _parse_container_runtime_partial_line(
     line: str, *, is_continuation: bool
 ) -> tuple[str, bool] | None:
-    """Extracts the process's stdout from a line of the container runtime's log, and says whether it
-    ends a line. Returns None if this line was not split.
+    """Extracts the process's stdout from a line of the container runtime's log.
+
+    Also says whether that text ends a line. Returns None for any other line, and for one that
+    Docker did not split.
     """
     if not line.startswith("{"):
         start = _CONTAINERD_PREFIX.match(line)

@@ -1,5 +1,6 @@
-"""Reads decision logs and formats them for users. `verify_log` in record.py checks whether a log is
-complete.
+"""Reads decision logs, and formats them for users.
+
+`verify_log` in record.py checks whether a log is complete.
 """
 
 from collections.abc import Callable, Iterable, Iterator

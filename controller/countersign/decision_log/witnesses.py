@@ -1,5 +1,6 @@
-"""Compares a decision log with witnesses (log positions stored outside the log), to detect a
-truncated or rewritten hash chain.
+"""Compares a decision log with witnesses, to detect a truncated or rewritten hash chain.
+
+A witness is a log position that is stored outside the log.
 
 The webhook writes the position of its last record to each ChangeRequest, and with each response to
 the API server's audit log. The hash chain ties all earlier records to that one. If the API server

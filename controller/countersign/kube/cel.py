@@ -67,8 +67,10 @@ def build_cel_table_lookup(table: str, key: str, default: str = "[]") -> str:
 
 
 def render_constant(value: Any) -> str:
-    """Render a JSON value as CEL. Map values are wrapped in `dyn`, since the API server's CEL
-    rejects maps with values of mixed types.
+    """Render a JSON value as CEL.
+
+    Map values are wrapped in `dyn`, since the API server's CEL rejects maps with values of mixed
+    types.
     """
     match value:
         case bool():

@@ -1,8 +1,8 @@
-"""A Kubernetes API client that works with plain JSON, built on the asyncio client of the
-`kubernetes` package.
+"""A Kubernetes API client that works with plain JSON.
 
-We use only that package's transport. Its models reject unknown fields, which a newer API server may
-send (https://github.com/kubernetes-client/python/pull/2631). Also, digests need numbers exactly as
+It is built on the asyncio client of the `kubernetes` package, and uses only its transport. That
+package's models reject unknown fields, which a newer API server may send
+(https://github.com/kubernetes-client/python/pull/2631). Also, digests need numbers exactly as
 received.
 """
 
@@ -124,8 +124,10 @@ class KubernetesApi:
         timeout: float = 10,
         cached: bool = False,
     ) -> AsyncGenerator[ListPage, None]:
-        """List in pages, as in the Kubernetes API concepts, "Retrieving large results sets in
-        chunks". A page that is too large is requested again with a lower limit.
+        """List a collection in pages.
+
+        This follows the Kubernetes API concepts, "Retrieving large results sets in chunks". A page
+        that is too large is requested again with a lower limit.
         """
         limit, rest = MAX_PAGE_OBJECTS, _WATCH_CACHE_QUERY if cached else {}
         while True:
@@ -227,8 +229,9 @@ class KubernetesApi:
     async def _send_with_retry(
         self, method: str, path: str, *, timeout: float, **parts: Any
     ) -> aiohttp.ClientResponse:
-        """Send a request. If the API server is busy and sends Retry-After, retry once, unless
-        `timeout` would expire first.
+        """Send a request, and retry it once if the API server is busy and sends Retry-After.
+
+        There is no retry if `timeout` would expire first.
         """
         now = asyncio.get_running_loop().time
         ends = now() + timeout

@@ -17,8 +17,9 @@ _UNITS: Final = {"d": 86_400, "h": 3_600, "m": 60, "s": 1}
 
 
 def parse_duration(text: str) -> timedelta:
-    """Parse a duration such as `1h30m`. Raises ValueError with a message for the user if the text
-    is not one.
+    """Parse a duration such as `1h30m`.
+
+    Raises ValueError with a message for the user if the text is not one.
     """
     if not _WHOLE.match(text):
         raise ValueError(f"{text!r} is not a duration; write it like 90s, 1h30m, 24h or 7d")

@@ -21,6 +21,7 @@ class UnknownNamespaceError(CannotDecideError):
 
 
 class MalformedObjectError(CountersignError):
-    """An object does not match the schema of its kind. The message names the object, the field, and
-    what to write instead.
+    """An object does not match the schema of its kind.
+
+    The message names the object, the field, and what to write instead.
     """

@@ -1,5 +1,6 @@
-"""Conditions on a request that are written once: the API server evaluates them in CEL, and the
-webhook in Python.
+"""Conditions on a request that are written once, and evaluated in two languages.
+
+The API server evaluates them in CEL, and the webhook in Python.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -91,8 +92,9 @@ class CelTerm:
     def bind_to_cel_variable(
         self, name: str, build_expression: Callable[["CelTerm"], "CelTerm"]
     ) -> "CelTerm":
-        """Bind this value to a variable, so that the test can use it several times without
-        repeating its CEL text.
+        """Bind this value to a variable, and return the condition that `build_expression` builds.
+
+        That condition can use the value several times without repeating its CEL text.
         """
         return CelTerm(f"[{self.cel}]", lambda scope: [self.evaluate(scope)]).exists(
             name, build_expression

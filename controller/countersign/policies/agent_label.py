@@ -1,5 +1,6 @@
-"""Builds one mutating and one validating admission policy for all our labels and annotations
-(policies/metadata.py).
+"""Builds one mutating and one validating admission policy for all our labels and annotations.
+
+policies/metadata.py lists those labels and annotations.
 
 The mutating policy labels what agents write, for the kinds that run something, hold data or grant
 permissions, and corrects our other labels and annotations. The validating policy denies those that
@@ -151,8 +152,9 @@ def build_label_policies(
 def build_agent_identity_cel_variables(
     variable_name: str, agent_shards: Sequence[AgentShard]
 ) -> list[Json]:
-    """Build CEL variables, of which the last is `variable_name`: the names of the AgentIdentities
-    in these shards that match the requester.
+    """Build the CEL variables that find which AgentIdentities in these shards match the requester.
+
+    The last one is `variable_name`. It holds the names of those AgentIdentities.
     """
     parts, found = [], []
     for index, shard in enumerate(agent_shards):
@@ -269,8 +271,9 @@ def _build_validating_policy(
 
 
 def _build_sponsor_cel_lookup_tables(identities: Iterable[AgentIdentity]) -> list[str]:
-    """Build CEL lookup tables with as many agents' sponsors as fit into the policy. The audit log
-    does not name the others.
+    """Build CEL lookup tables with as many agents' sponsors as fit into the policy.
+
+    The audit log does not name the other sponsors.
     """
     rows = [(identity.meta.name, identity.sponsors) for identity in identities if identity.sponsors]
     tables: dict[int, dict[str, Sequence[str]]] = {0: {}}
@@ -320,10 +323,10 @@ def _build_mutating_policy(
 
 
 def _build_metadata_patch_cel(metadata_field: str) -> str:
-    """CEL: the JSON patch that sets the `labels` or `annotations` to those in the variable of the
-    same name.
+    """CEL: the JSON patch that corrects the `labels` or the `annotations`.
 
-    It is empty if they are already correct.
+    The variable of the same name has the desired values. The patch is empty if they are already
+    correct.
     """
     wanted, there = (
         f"variables.{metadata_field}",
@@ -366,11 +369,10 @@ def _build_only_removes_cel(metadata_field: str, keys: Sequence[str]) -> str:
 
 
 def _build_keep_finalizers_patch() -> str:
-    """CEL: a JSON patch that keeps an object's finalizers when a client replaces the object from a
-    file without finalizers.
+    """CEL: a JSON patch that keeps the finalizers when an agent replaces an object from a file.
 
-    There is no patch while the object is being deleted: then the client removes finalizers
-    deliberately, and agent_rules/table.py denies that.
+    It applies only if the file has no finalizers. There is no patch while the object is being
+    deleted: then the client removes finalizers deliberately, and agent_rules/table.py denies that.
     """
     lacks = join_with_and(
         'variables.writer != ""',

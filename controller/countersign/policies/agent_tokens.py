@@ -140,8 +140,10 @@ def _build_service_account_user_cel(namespace: str, name: str) -> str:
 def _build_sponsored_agents_cel_variables(
     identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
 ) -> list[Json]:
-    """The policy variables that compute `sponsored`: the AgentIdentities that the requester
-    sponsors, under any of their usernames. Identities beyond the size limit are omitted.
+    """Build the variables that compute `sponsored`: the AgentIdentities that the requester runs.
+
+    The requester may be a sponsor under any of their usernames. Identities beyond the size limit
+    are omitted.
     """
     tables: list[dict[str, list[str]]] = [{}]
     letters = 0

@@ -1,5 +1,6 @@
-"""Builds the admission policy that denies pods which run as a built-in controller's ServiceAccount,
-since these accounts are exempt from all our checks (invariant 9).
+"""Builds the admission policy that denies pods which run as a built-in controller's ServiceAccount.
+
+These accounts are exempt from all our checks (invariant 9).
 
 The policy applies to every requester: a controller may create a pod from an object that an agent
 wrote, such as a StatefulSet's ControllerRevision, and then the controller is the requester.

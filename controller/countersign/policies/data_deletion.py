@@ -1,7 +1,8 @@
-"""Changes after which a controller deletes data: disks, snapshots, a StatefulSet's PVCs, and
-objects with a new owner.
+"""Conditions that detect the changes after which a controller deletes data.
 
-Agents may not make them (agent_rules/table.py). People whose changes are protected need
+That data is a disk, a snapshot, a StatefulSet's PVCs, or an object with a new owner.
+
+Agents may not make these changes (agent_rules/table.py). People whose changes are protected need
 approval for some (policies/webhooks/).
 """
 
@@ -19,8 +20,9 @@ def has_non_retain_policy(object_term: CelTerm, policy_path: str) -> CelTerm:
 
 
 def sets_non_retain_policy(policy_path: str) -> CelTerm:
-    """Whether the request sets the policy to anything but Retain. New objects count too, since they
-    may name an existing disk or snapshot.
+    """Whether the request sets the policy to anything but Retain.
+
+    New objects count too, since they may name an existing disk or snapshot.
     """
     return has_non_retain_policy(NEW, policy_path) & (IS_NEW | has_field_changed(policy_path))
 

@@ -1,7 +1,7 @@
-"""CEL for the values that our labels and annotations should have after a write. The mutating policy
-sets them (policies/agent_label.py).
+"""CEL for the values that our labels and annotations should have after a write.
 
-decision/labels.py has the same rules in Python, and gives their reasons.
+The mutating policy sets them (policies/agent_label.py). decision/labels.py has the same rules in
+Python, and gives their reasons.
 """
 
 from collections.abc import Mapping, Sequence
@@ -60,9 +60,7 @@ _MAX_EXPRESSION_LENGTH: Final = 16_000
 def build_metadata_may_need_fixing_cel(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> str:
-    """CEL: whether our labels and annotations may need correcting, even if the requester is not an
-    agent.
-    """
+    """CEL: whether our labels and annotations may need correcting, even in a non-agent's write."""
     conditions = [IS_NAMESPACE, build_changes_our_metadata_cel(cluster_config)]
     if select_environments_tracking_human_creators(environments):
         conditions.append(join_with_and(CREATES, build_is_human_cel()))
@@ -72,11 +70,12 @@ def build_metadata_may_need_fixing_cel(
 def build_desired_metadata_variables(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> list[Json]:
-    """Build CEL variables, among them `labels` and `annotations`: the value that each key should
-    have, or "" if it should be absent.
+    """Build CEL variables, among them `labels` and `annotations`.
 
-    They depend on those from `build_shared_cel_variables`, and on the variable `writer`: the label
-    value for the agent that changes the object, or "".
+    These two hold the value that each key should have, or "" if it should be absent.
+
+    The variables depend on those from `build_shared_cel_variables`, and on the variable `writer`:
+    the label value for the agent that changes the object, or "".
     """
     exempt = quote_string_list(map(str, cluster_config.unlabelled_kinds))
     return [
@@ -104,8 +103,10 @@ def _build_is_human_creation_cel(environments: Sequence[ProtectedEnvironment]) -
 
 
 def _build_annotation_variables() -> list[Json]:
-    """`creator` says where the creator comes from: the requester, the request, the stored object,
-    or nowhere.
+    """Build the variable `annotations`, and those that it needs.
+
+    `creator` says where the creator comes from: the requester, the request, the stored object, or
+    nowhere.
     """
     is_checked = 'variables.isNamespace || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled)'
     is_true = "!variables.isNamespace && !variables.isExempt && variables.sent == variables.asker"

@@ -1,9 +1,10 @@
-"""Builds the mutating webhook configuration that sets our labels where the MutatingAdmissionPolicy
-cannot be stored: before Kubernetes 1.36, or where a provider rejects it.
+"""Builds the mutating webhook configuration that sets our labels where no policy can.
 
-It fails open. An object without a label is nobody's own work, so an outage can only make a deletion
-need approval, never allow one. The validating policy (policies/agent_label.py) still denies a
-forged creator.
+The MutatingAdmissionPolicy cannot be stored before Kubernetes 1.36, or where a provider rejects it.
+
+The webhook fails open. An object without a label is nobody's own work, so an outage can only make a
+deletion need approval, never allow one. The validating policy (policies/agent_label.py) still
+denies a forged creator.
 
 The webhook is called for agents, for people whose objects get a creator annotation, and for writes
 that carry a wrong creator, such as a restore from a backup, which the validating policy would
@@ -47,8 +48,9 @@ def build_label_webhook_configuration(
     rules: Sequence[Json],
     environments: Sequence[ProtectedEnvironment],
 ) -> AdmissionObject:
-    """Build the labelling webhook's configuration. `rules` are those of the mutating policy that it
-    replaces.
+    """Build the labelling webhook's configuration.
+
+    `rules` are those of the mutating policy that it replaces.
     """
     new_namespace = join_with_and(
         build_operation_in_cel("CREATE"), metadata.IS_NAMESPACE, build_is_human_cel()
@@ -90,8 +92,10 @@ def build_label_webhook_configuration(
 
 
 def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> list[Json]:
-    """Build a namespaceSelector from each environment's own selector, since a new namespace gets
-    our `protected` label only a moment after its creation.
+    """Build a namespaceSelector from each environment's own selector.
+
+    Our `protected` label is used only if there are too many environments, since a new namespace
+    gets that label a moment after its creation.
     """
     if len(environments) > _MAX_SELECTOR_ENTRIES:
         levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)

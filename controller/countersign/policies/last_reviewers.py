@@ -1,5 +1,6 @@
-"""Warns people who delete a Reviewer, or remove all keys of one, if too few reviewers are left to
-approve a new Reviewer.
+"""Warns people whose change leaves too few reviewers to approve a new Reviewer.
+
+Such a change deletes a Reviewer, or removes all keys of one.
 
 The policy (policies/unprotect_warning.py) denies nothing, since people must be able to remove a
 leaked key at once. It also works while the webhook is down.

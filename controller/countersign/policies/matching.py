@@ -1,5 +1,4 @@
-"""Translates identities, selectors and names into CEL, the expression language of Kubernetes
-admission.
+"""Translates identities, selectors and names into CEL, the language of Kubernetes admission.
 
 Two rules apply everywhere. First, a missing field must never cause an error: under `failurePolicy:
 Fail`, a matchCondition that errors denies everybody's requests (apiserver
@@ -75,8 +74,9 @@ _REGEX_SAFE_CHARACTERS: Final = frozenset(
 def build_username_in_cel(
     names: Iterable[str], requester: RequesterFields = ADMISSION_REQUESTER
 ) -> str:
-    """CEL: whether the username is one of these names. It uses a single `in`, since the API server
-    turns a constant list into a set.
+    """CEL: whether the username is one of these names.
+
+    It uses a single `in`, since the API server turns a constant list into a set.
     """
     listed = tuple(names)
     return f"{requester.username} in {quote_string_list(listed)}" if listed else FALSE
@@ -92,8 +92,9 @@ def lower_ascii(username: str) -> str:
 
 
 def convert_glob_to_regex(pattern: str) -> str:
-    """An RE2 pattern that matches a whole text like the globs in decision/identify.py: `*` matches
-    any characters, `?` one character.
+    """Return an RE2 pattern that matches a whole text like the globs in decision/identify.py.
+
+    `*` matches any characters, and `?` matches one character.
     """
     parts = {"*": ".*", "?": "."}
     return (
@@ -123,8 +124,9 @@ def build_glob_match_cel(expression: str, patterns: Iterable[str]) -> str:
 def build_subject_match_cel(
     subject: Subject, requester: RequesterFields = ADMISSION_REQUESTER
 ) -> str:
-    """CEL: whether the requester matches a subject of an AgentIdentity, with the same result as
-    decision/identify.py.
+    """CEL: whether the requester matches a subject of an AgentIdentity.
+
+    The result is the same as in decision/identify.py.
     """
     conditions = [
         _build_name_match_cel(subject, requester),
@@ -181,8 +183,9 @@ def build_is_human_cel() -> str:
 
 
 def build_is_machine_cel() -> str:
-    """CEL: whether the requester is a machine, such as a ServiceAccount, but not a built-in
-    controller.
+    """CEL: whether the requester is a machine, such as a ServiceAccount.
+
+    Built-in controllers do not count.
     """
     return join_with_and(_IS_MACHINE_USERNAME, negate(build_is_builtin_controller_cel()))
 
@@ -196,7 +199,10 @@ def build_created_by_annotation_cel() -> str:
 
 
 def build_selector_match_cel(selector: Selector, object_variable: str) -> str:
-    """CEL: whether the labels of the object `object_variable` match the selector. `object_variable` must not be null."""
+    """CEL: whether the labels of the object `object_variable` match the selector.
+
+    `object_variable` must not be null.
+    """
     conditions = [
         _build_label_in_cel(object_variable, key, (value,))
         for key, value in sorted(selector.match_labels.items())
@@ -235,8 +241,9 @@ def _build_label_in_cel(object_variable: str, key: str, values: Iterable[str]) -
 def build_environment_covers_namespace_cel(
     environment: ProtectedEnvironment, namespace_variable: str
 ) -> str:
-    """CEL: whether the environment covers the Namespace object `namespace_variable`, with the same result as
-    `ProtectedEnvironment.covers_namespace`.
+    """CEL: whether the environment covers the Namespace object `namespace_variable`.
+
+    The result is the same as that of `ProtectedEnvironment.covers_namespace`.
     """
     selected = build_selector_match_cel(environment.selector, namespace_variable)
     if not environment.exclude:
@@ -248,7 +255,5 @@ def build_environment_covers_namespace_cel(
 
 
 def build_object_name_cel() -> str:
-    """CEL: the name of the object in the request; "" if the API server has not generated the name
-    yet.
-    """
+    """CEL: the name of the request's object, or "" if the API server has not generated it yet."""
     return '(object != null ? object : oldObject).metadata.?name.orValue("")'

@@ -1,5 +1,6 @@
-"""CEL for the labels and annotations that we put on users' objects, and what is denied if they are
-wrong. policies/desired_metadata.py corrects them, and policies/agent_label.py builds the policies.
+"""CEL for our labels and annotations on users' objects, and the validations that deny wrong ones.
+
+policies/desired_metadata.py corrects them, and policies/agent_label.py builds the policies.
 
 - The label `protected` on namespaces: our namespaceSelectors read it.
 - The annotation `created-by`: people and agents may delete their own recent work
@@ -110,8 +111,9 @@ def _build_has_countersign_label_cel(object_variable: str) -> str:
 
 
 def list_kinds_with_creator_annotation(cluster_config: ClusterConfig) -> frozenset[GroupResource]:
-    """The kinds that get the creator annotation. A Secret's creator only matters if the history
-    cannot restore it (agent_rules/secrets.py).
+    """The kinds that get the creator annotation.
+
+    A Secret's creator only matters if the history cannot restore it (agent_rules/secrets.py).
     """
     return list_kinds_with_creator(secrets=cluster_config.history_omits_secrets)
 
@@ -150,8 +152,9 @@ def _build_is_labelled_cel() -> str:
 
 
 def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
-    """The CEL variables that the mutating and the validating policy share. They depend on the
-    variable `agent`.
+    """The CEL variables that the mutating and the validating policy share.
+
+    They depend on the variable `agent`.
     """
     noted = {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
     return [
@@ -165,8 +168,10 @@ def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
 
 
 def build_changes_our_metadata_cel(cluster_config: ClusterConfig) -> str:
-    """CEL: whether a write by anybody may need correcting, since it changes the creator or the
-    label `protected`, or replaces a custom resource that has our labels.
+    """CEL: whether a write by anybody may need correcting.
+
+    Such a write changes the creator or the label `protected`, or replaces a custom resource that
+    has our labels.
     """
     creator_changes = f"{_build_sent_creator_cel()} != {_build_stored_creator_cel()}"
     level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(cluster_config.operator_username)}"
@@ -194,8 +199,9 @@ def are_namespace_owner_refs_restricted(
 
 
 def build_new_owner_references_variable(cluster_config: ClusterConfig) -> Json:
-    """Build the CEL variable `owners`: the ownerReferences that the request adds, and whose kinds
-    are not allowed. It depends on the variable `agent`.
+    """Build the CEL variable `owners`: the added ownerReferences whose kinds are not allowed.
+
+    It depends on the variable `agent`.
 
     Agents may add none. Known kinds may own only new namespaces, since a mutating policy might add
     them to existing ones.
@@ -215,8 +221,10 @@ def build_new_owner_references_variable(cluster_config: ClusterConfig) -> Json:
 
 
 def build_no_new_owner_refs_validation(exemption_cel: str, message_prefix: str = "") -> Json:
-    """Build the validation that denies new ownerReferences. If a controller may have sent the
-    request, the message names the owners' kinds as the chart's value `namespaceOwners` needs them.
+    """Build the validation that denies new ownerReferences.
+
+    If a controller may have sent the request, the message names the owners' kinds as the chart's
+    value `namespaceOwners` needs them.
     """
     kinds = 'variables.owners.map(new, new.apiVersion.split("/")[0] + "/" + new.kind).join(", ")'
     by_agent = quote_string(
@@ -237,10 +245,10 @@ def build_no_new_owner_refs_validation(exemption_cel: str, message_prefix: str =
 def build_label_and_annotation_validations(
     cluster_config: ClusterConfig, *, restrict_owner_references: bool
 ) -> list[Json]:
-    """Build the validations for our labels and annotations. They apply to everybody, since agents
-    can make other requesters write for them.
+    """Build the validations for our labels and annotations.
 
-    They depend on the variables from `build_shared_cel_variables` and `build_new_owner_references_variable`.
+    They apply to everybody, since agents can make other requesters write for them. They depend on
+    the variables from `build_shared_cel_variables` and `build_new_owner_references_variable`.
     """
     other = "object == null || !variables.isNamespace"
     same = "variables.sent == variables.noted"

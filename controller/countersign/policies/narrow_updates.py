@@ -28,8 +28,10 @@ def build_unchanged_cel(field: str, *except_keys: str) -> str:
 
 
 def build_managed_fields_bounded_cel(max_size: str, max_growth: str = "0") -> str:
-    """CEL: whether `managedFields` has at most `max_size` characters after the update, or has grown
-    by at most `max_growth`. Both arguments are CEL.
+    """CEL: whether `managedFields` stays small in this update.
+
+    It must have at most `max_size` characters after the update, or have grown by at most
+    `max_growth`. Both arguments are CEL.
 
     The depth is checked first, because the time to measure the size grows with it.
     """

@@ -1,5 +1,6 @@
-"""What all our admission objects share: names, their owner, and constructors for objects of
-admissionregistration.k8s.io/v1.
+"""What all our admission objects share: their names, their owner, and their constructors.
+
+The constructors build objects of admissionregistration.k8s.io/v1, and flow control objects.
 """
 
 import base64
@@ -76,9 +77,7 @@ GARBAGE_COLLECTORS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class ClusterConfig:
-    """The facts about this cluster and this installation from which the admission objects are
-    built.
-    """
+    """The facts about this cluster and installation from which the admission objects are built."""
 
     owner_uid: str
     """The UID of the chart's ClusterRole, which owns all our admission objects."""
@@ -90,8 +89,9 @@ class ClusterConfig:
     mutating: bool
     """Whether the API server has stored our MutatingAdmissionPolicy (Kubernetes 1.36).
 
-    Only then do an agent's changes of built-in kinds all carry the agent label. Otherwise a webhook that fails
-    open sets the labels (policies/label_webhook.py), and nothing may select by them.
+    Only then do an agent's changes of built-in kinds all carry the agent label. Otherwise a
+    webhook that fails open sets the labels (policies/label_webhook.py), and nothing may select by
+    them.
     """
     owners: tuple[str, ...] = ()
     """The kinds that may own namespaces, as `group/version/Kind`."""
@@ -142,8 +142,9 @@ def round_down_to_quarter_hour(now: datetime) -> datetime:
 
 @dataclass(frozen=True, slots=True)
 class AdmissionObject:
-    """One admission policy, binding, webhook configuration or flow control object, in the exact
-    form that the operator maintains.
+    """One admission policy, binding, webhook configuration or flow control object.
+
+    It has the exact form that the operator maintains.
     """
 
     body: JsonObject
@@ -218,9 +219,7 @@ def build_variable(name: str, expression: str) -> Json:
 
 
 def build_validation(expression: str, message: str) -> Json:
-    """A validation with which the API server denies the request with `message` if `expression` is
-    false.
-    """
+    """Build a validation that denies the request with `message` if `expression` is false."""
     return {"expression": expression, "message": message, "reason": "Forbidden"}
 
 
@@ -422,8 +421,9 @@ def build_match_constraints(*rules: ResourceRule, namespace: str = "") -> Json:
 
 
 def _merge_custom_resource_rules(rules: Sequence[ResourceRule]) -> list[Json]:
-    """Merge the rules for custom resources into one, since the API server compares everybody's
-    requests with each rule.
+    """Merge the rules for custom resources that have the same operations, scope and names.
+
+    Fewer rules are faster, since the API server compares everybody's requests with each rule.
 
     The merged rule also matches a few kinds that nobody listed: the API group of one listed kind
     with the resource name of another.

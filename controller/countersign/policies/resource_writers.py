@@ -1,9 +1,10 @@
-"""Builds the admission policy that limits who may write ChangeRequests, Approvals, the stored
-decision log and the status of our custom resources (docs/reference/decision-rules.md, "Who may write what"), and who
-may use break-glass.
+"""Builds the admission policy that limits who may write our records, and who may use break-glass.
 
-Only a human with the verb `break-glass` may use it. Cluster administrators have this verb; editors
-of environments do not. The webhook checks the rest (decision/emergency.py).
+The records are ChangeRequests, Approvals, the stored decision log and the status of our custom
+resources (docs/reference/decision-rules.md, "Who may write what").
+
+Only a human with the verb `break-glass` may use break-glass. Cluster administrators have this verb;
+editors of environments do not. The webhook checks the rest (decision/emergency.py).
 """
 
 from collections.abc import Sequence
@@ -151,7 +152,7 @@ def build_request_and_approval_write_policies(
 
 
 def _build_no_new_break_glass_cel() -> str:
-    """CEL: whether the request neither adds nor changes a break-glass announcement (`spec.glass`)."""
+    """CEL: whether the request neither adds nor changes `spec.glass` (break-glass)."""
     new = "object.?spec.glass.orValue({})"
     return join_with_or(
         f"{new} == {{}}",
@@ -180,8 +181,9 @@ def _build_lockdown_preserved_cel() -> str:
 
 
 def _build_spec_and_metadata_unchanged_cel() -> str:
-    """CEL: whether the spec and the metadata are unchanged, apart from the annotation named by the
-    variable `free` and its record in `managedFields`.
+    """CEL: whether the spec and the metadata are unchanged, apart from one annotation.
+
+    The variable `free` names that annotation. Its record in `managedFields` may change too.
 
     The reason may change any number of times, so it has a fixed limit. That limit must not block a
     withdrawal, which happens at most twice, or the webhook.

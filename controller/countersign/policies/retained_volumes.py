@@ -1,5 +1,7 @@
-"""Builds the admission policy that protects the volumes that Countersign retains after an approved
-deletion (docs/reference/decision-rules.md, Retention of deleted data).
+"""Builds the admission policy that protects the volumes that Countersign retains.
+
+It retains them after an approved deletion, or in advance
+(docs/reference/decision-rules.md, Retention of deleted data).
 
 Deleting such a volume would orphan its disk in the cloud, since the storage driver deletes a disk
 only when the volume's reclaim policy says so. The operator may change only those fields of users'
@@ -140,8 +142,10 @@ def _build_is_deletable_despite_advance_retention_cel() -> str:
 
 
 def _build_deletion_record_name_cel() -> str:
-    """CEL: what `discard` takes for this volume. That is its own name if it is retained in advance,
-    and otherwise the name of the deletion record, read from the canonical JSON in its annotation.
+    """CEL: the name that `discard` takes for this volume.
+
+    That is the volume's own name if it is retained in advance. Otherwise it is the name of the
+    retention record, read from the canonical JSON in the volume's annotation.
     """
     record = (
         f"""({_ANNOTATION.old_value} + '"record":"NAME"').split('"record":"')[1].split('"')[0]"""

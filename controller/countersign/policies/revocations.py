@@ -34,8 +34,9 @@ _MAX_KEY_LENGTH: Final = 320  # the longest key of an annotation, after "f:"
 def build_is_small_rejection_cel(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> str:
-    """CEL: a person or the web UI creates a rejection with little metadata. The schema limits the
-    size of its spec.
+    """CEL: a person or the web UI creates a rejection with little metadata.
+
+    The schema limits the size of its spec.
 
     If the agents' names need several expressions, an agent with a person's kind of username matches
     too. It cannot make a signature that counts.

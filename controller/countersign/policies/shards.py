@@ -1,5 +1,6 @@
-"""Distributes the AgentIdentities over several CEL expressions (shards), since the API server
-limits the length of one.
+"""Distributes the AgentIdentities over several CEL expressions (shards).
+
+The API server limits the length of one expression.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -71,8 +72,9 @@ class AgentShard:
 
     @property
     def match_except_controllers_cel(self) -> str:
-        """Like `match_cel`, but it never matches a built-in controller, whatever an AgentIdentity
-        names (invariant 9).
+        """Like `match_cel`, but it never matches a built-in controller (invariant 9).
+
+        That holds whatever an AgentIdentity names.
         """
         if self.others or not BUILTIN_CONTROLLERS.isdisjoint(self.named):
             return f"({self.match_cel}) && !{build_is_builtin_controller_cel()}"
@@ -80,7 +82,10 @@ class AgentShard:
 
     @property
     def username_table_cel(self) -> str:
-        """The CEL lookup table from usernames to AgentIdentities, for `build_matching_identity_names_cel`."""
+        """The CEL lookup table from usernames to AgentIdentities.
+
+        `build_matching_identity_names_cel` reads it.
+        """
         return build_cel_lookup_table(self.named)
 
     def build_matching_identity_names_cel(self, table_variable: str) -> str:
@@ -117,11 +122,10 @@ def split_identities_into_cel_shards(
     requester: RequesterFields = ADMISSION_REQUESTER,
     agents_only: Collection[str] = (),
 ) -> ShardAssignment:
-    """Fill one shard after another, the oldest AgentIdentity first, so that a new one changes only
-    the last shard.
+    """Fill one shard after another, the oldest AgentIdentity first.
 
-    A new identity changes no shard at all if its ServiceAccount is in a namespace of `agents_only`
-    and has the identity's name.
+    A new identity therefore changes only the last shard. It changes no shard at all if its
+    ServiceAccount is in a namespace of `agents_only` and has the identity's name.
     """
     builders = [_ShardBuilder()] if agents_only else []
     left_out: list[str] = []
@@ -162,8 +166,7 @@ def split_identities_into_cel_shards(
 def _find_accounts_named_after_identity(
     identities: Iterable[AgentIdentity], username_prefixes: tuple[str, ...]
 ) -> Collection[str]:
-    """The usernames of ServiceAccounts that belong to exactly one AgentIdentity, which has the
-    account's name.
+    """The usernames of the ServiceAccounts that have the name of their only AgentIdentity.
 
     `username_prefixes` are the username prefixes of the namespaces to consider.
     """
@@ -238,8 +241,10 @@ class _ShardBuilder:
 def _add_username_or_condition_to_shard(
     builders: list[_ShardBuilder], identity: str, username: str, condition: str
 ) -> bool:
-    """Put one entry into the shard that already has its username, else into the last shard, else
-    into a new one. Return False if it does not fit.
+    """Add one entry to a shard. Return False if it does not fit.
+
+    The entry goes into the shard that already has its username, else into the last shard, else into
+    a new one.
     """
     if username:
         for builder in builders:

@@ -1,7 +1,7 @@
-"""CEL that limits who may suspend and resume an agent, for use in policies and webhook entries that
-always exist.
+"""CEL that limits who may suspend and resume an agent.
 
-A separate policy would make the API server do one more comparison for every request in the cluster.
+It is used in policies and webhook entries that always exist. A separate policy would make the API
+server do one more comparison for every request in the cluster.
 """
 
 from typing import Final

@@ -1,5 +1,8 @@
-"""Builds the admission policy that warns the client, and writes to the audit log, when a namespace
-leaves an environment or one of the last reviewers is removed.
+"""Builds the admission policy that warns when a change removes protection.
+
+It warns the client, and writes to the audit log, when a namespace leaves an environment or one of
+the last reviewers is removed. In Audit mode it also warns about the ownerReferences on a namespace
+that Enforce mode will deny.
 
 Under `protectFrom: Agents`, people may change a namespace's labels, and the API server does not
 call the webhook. But a mutating policy or webhook could have removed a label from a person's
@@ -130,8 +133,10 @@ def _build_environments_left_cel(environments: Iterable[ProtectedEnvironment]) -
 
 
 def _build_environments_possibly_left_cel(environments: Iterable[ProtectedEnvironment]) -> str:
-    """CEL: the environments in the namespace's annotation, if the change touches a label that any
-    environment selects by.
+    """CEL: the environments that the change may take the namespace out of.
+
+    If the change touches a label that any environment selects by, these are all the environments
+    that the namespace's annotation lists.
     """
     keys = sorted({key for each in environments for key in _list_selector_keys(each)})
     changed = f"{quote_string_list(keys)}.exists(key, {_OLD_LABELS}[?key] != {_NEW_LABELS}[?key])"

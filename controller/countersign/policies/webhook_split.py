@@ -1,5 +1,6 @@
-"""Splits each webhook entry into one for Countersign's own namespace and one for all others (the
-chart value `splitWebhooks`).
+"""Splits each webhook entry into one for Countersign's own namespace and one for all others.
+
+The chart value `splitWebhooks` turns this on.
 
 DigitalOcean's upgrade check rejects a fail-closed webhook for the core or `apps` API group that
 selects both kube-system and its own namespace. It does not read matchConditions

@@ -1,6 +1,4 @@
-"""Sends SubjectAccessReviews to learn what other users may do, according to RBAC and any other
-authorizer.
-"""
+"""Sends SubjectAccessReviews to learn what other users may do, by RBAC or another authorizer."""
 
 from typing import Any, Final
 
@@ -16,7 +14,10 @@ class AccessReviewClient:
         self._api = api
 
     async def is_allowed(self, user: UserInfo, request: RbacRequest) -> bool:
-        """Whether the API server's authorizers, taken together, allow the request. Raises ApiError."""
+        """Whether the API server's authorizers, taken together, allow the request.
+
+        Raises ApiError.
+        """
         return is_access_review_allowed(
             await self._api.create(PATH, build_subject_access_review(user, request))
         )

@@ -1,5 +1,6 @@
-"""Indexes the roles and bindings that affect agents. Other RBAC changes cannot change an agent's
-posture.
+"""Indexes the roles and bindings that affect agents.
+
+Other RBAC changes cannot change an agent's posture.
 """
 
 from collections.abc import Iterable

@@ -1,5 +1,6 @@
-"""Finds the bypasses that an agent's permissions open, according to RBAC and the API server's other
-authorizers (docs/security/check-for-bypasses.md).
+"""Finds the bypasses that an agent's permissions open (docs/security/check-for-bypasses.md).
+
+The permissions come from RBAC, and from the API server's other authorizers.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -147,8 +148,9 @@ def _can_match_humans(subject: Subject) -> bool:
 
 
 def list_subject_access_reviews_to_send(bypass_assessment: Posture) -> tuple[RbacRequest, ...]:
-    """The SubjectAccessReviews to send for an agent. They show whether the authorizers deny what
-    RBAC allows, and whether they allow more.
+    """The SubjectAccessReviews to send for an agent.
+
+    They show whether the authorizers deny what RBAC allows, and whether they allow more.
     """
     asks = [
         ask
@@ -271,8 +273,10 @@ def _check_if_agent_can_use_bypass(
 
 
 def _list_access_checks_for_bypass(bypass: Bypass) -> Iterable[RbacRequest]:
-    """One request for each permission of the bypass, to test whether an authorizer other than RBAC,
-    such as a cloud provider's, grants it.
+    """One request for each permission of the bypass.
+
+    Each tests whether an authorizer other than RBAC, such as a cloud provider's, grants that
+    permission.
     """
     return (
         RbacRequest(right.verbs[0], right.group, right.resources[0]) for right in bypass.permissions
@@ -282,9 +286,7 @@ def _list_access_checks_for_bypass(bypass: Bypass) -> Iterable[RbacRequest]:
 def _find_granted_scopes(
     permission: RbacPermission, grants: Sequence[Grant]
 ) -> Iterable[tuple[PermissionScope, RbacRequest]]:
-    """Each scope in which the permission is granted, with the request that tests it in a
-    SubjectAccessReview.
-    """
+    """Each scope in which the permission is granted, with its request for a SubjectAccessReview."""
     for resource in permission.resources:
         for verb in permission.verbs:
             for reach in find_permission_scopes(grants, verb, permission.group, resource):
@@ -307,8 +309,10 @@ def _is_harmless_grant(
     identity: AgentIdentity,
     installation_settings: PostureContext,
 ) -> bool:
-    """Whether the permission gains the agent nothing: it only leads to ServiceAccounts of this same
-    agent, or to writes in our namespace, which our admission policies deny.
+    """Whether the permission gains the agent nothing.
+
+    Such a permission only leads to ServiceAccounts of this same agent, or to writes in our
+    namespace, which our admission policies deny.
     """
     if not scope.namespace:
         return False
@@ -321,8 +325,9 @@ def _is_harmless_grant(
 def _can_bind_only_read_only_roles(
     scope: PermissionScope, request: RbacRequest, rbac: Rbac
 ) -> bool:
-    """Whether the permission is to bind named ClusterRoles, such as `view`, that allow no writes
-    and open no bypass.
+    """Whether the permission only binds named ClusterRoles that are harmless, such as `view`.
+
+    A harmless role allows no writes, and opens no bypass.
     """
     if request.verb != "bind" or request.resource != "clusterroles" or not scope.names:
         return False
@@ -344,8 +349,9 @@ def _is_read_only_rule(rule: PolicyRule) -> bool:
 
 
 def _is_account_of_agent(identity: AgentIdentity, namespace: str, name: str) -> bool:
-    """Whether a ServiceAccount belongs to this agent. With the name "*", whether all
-    ServiceAccounts of the namespace do.
+    """Whether a ServiceAccount belongs to this agent.
+
+    With the name "*", it says whether all ServiceAccounts of the namespace do.
     """
     user = build_service_account_user(namespace, name)
     return any(subject_matches_user(subject, user) for subject in identity.subjects)

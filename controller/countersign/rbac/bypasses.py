@@ -1,8 +1,13 @@
 """The table of RBAC permissions that let an agent bypass Countersign, the most severe first.
 
-These derive from it: the posture report (`find_bypasses_open_to_agent`), the privileged ServiceAccounts
-(`find_privileged_accounts`), the authorizer's rule (features/authorizer/rule.py), and the table in
-docs/reference/protected-kinds.md. The chart's role for agents grants no direct bypass.
+These derive from it:
+
+- the posture report (`find_bypasses_open_to_agent`);
+- the privileged ServiceAccounts (`find_privileged_accounts`);
+- the authorizer's rule (features/authorizer/rule.py);
+- the table in docs/reference/protected-kinds.md.
+
+The chart's role for agents grants no direct bypass.
 
 Kubernetes' own list: https://kubernetes.io/docs/concepts/security/rbac-good-practices/. The verbs
 of impersonation: KEP-5284.
@@ -27,10 +32,10 @@ OUR_NAMESPACE_PLACEHOLDER: Final = "@ours"
 
 @dataclass(frozen=True, slots=True)
 class RbacPermission:
-    """Permission for any of the verbs on any of the resources (`resource/subresource`, or ANY for
-    all).
+    """Permission for any of the verbs on any of the resources.
 
-    `namespaced` means that a RoleBinding can grant it.
+    A resource may be `resource/subresource`, or ANY for all. `namespaced` means that a RoleBinding
+    can grant the permission.
     """
 
     group: str
@@ -40,9 +45,7 @@ class RbacPermission:
 
 
 class AuthorizerReason(StrEnum):
-    """The reason for the authorizer's answer, used as a metric label and as a field in the decision
-    log.
-    """
+    """The reason for the authorizer's answer, as a metric label and a field in the decision log."""
 
     IMPERSONATION = "Impersonation"
     CONFIGURATION = "Configuration"

@@ -56,9 +56,7 @@ class RbacCache:
             )
 
     def subscribe(self, subscriber: Callable[[RbacChange], None]) -> None:
-        """Call `subscriber` after each change of rules or subjects, but not of labels or
-        annotations.
-        """
+        """Call `subscriber` when rules or subjects change, but not labels or annotations."""
         self._subscribers.append(subscriber)
 
     @property

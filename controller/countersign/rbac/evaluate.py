@@ -94,7 +94,7 @@ Roles: TypeAlias = Mapping[RoleRef, Sequence[PolicyRule]]
 
 
 class Rbac:
-    """Roles, with their bindings indexed by user and by group. It is built once and then only read."""
+    """Roles, with their bindings indexed by user and by group. It is never changed once built."""
 
     __slots__ = ("_by_group", "_by_user", "_roles")
 

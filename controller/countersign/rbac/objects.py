@@ -26,9 +26,7 @@ def build_rbac_path(plural: str) -> str:
 
 
 def parse_role(document: JsonObject) -> tuple[RoleRef, tuple[PolicyRule, ...]]:
-    """Parse a Role or ClusterRole. Keep its resource rules, and drop its rules for non-resource
-    URLs.
-    """
+    """Parse the resource rules of a Role or ClusterRole, and drop those for non-resource URLs."""
     ref = RoleRef(intern(get_namespace(document)), get_name(document))
     parts = (
         get_list(rule, part)

@@ -1,5 +1,6 @@
-"""Finds the administrators and reviewers whom ClusterRoleBindings name, so that nobody registers
-them as an agent (decision/lockout.py).
+"""Finds the administrators and reviewers whom ClusterRoleBindings name.
+
+Nobody may register these people as an agent (decision/lockout.py).
 """
 
 from collections.abc import Sequence
@@ -14,8 +15,9 @@ _REVIEWER_ROLE: Final = RoleRef("", "countersign-reviewer")
 
 
 def read_people(cache: RbacCache) -> People:
-    """Nobody while roles and bindings are not known, since that must not keep anybody from
-    registering an agent.
+    """Return the administrators and reviewers, or nobody while roles and bindings are not known.
+
+    Unknown roles and bindings must not keep anybody from registering an agent.
     """
     found = cache.get_roles_and_bindings()
     if found is None:

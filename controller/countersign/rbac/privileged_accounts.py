@@ -1,5 +1,6 @@
-"""Finds privileged ServiceAccounts: those that may do what Countersign denies to agents, or can
-take over such an account.
+"""Finds the privileged ServiceAccounts.
+
+Such an account may do what Countersign denies to agents, or can take over another that may.
 
 Our admission policies and webhook keep agents away from these accounts: from their workloads and
 tokens, the pods that run as them, and the roles that would make another account privileged.
@@ -109,8 +110,7 @@ permissions.
 def list_privileged_permissions(
     protected_kinds: Iterable[GroupResource] = (),
 ) -> tuple[RbacPermission, ...]:
-    """The permissions that make a ServiceAccount privileged in any namespace, the most severe
-    first.
+    """The permissions that make a ServiceAccount privileged in any namespace, most severe first.
 
     `protected_kinds` are the kinds that environments list under `resources`.
     """
@@ -140,8 +140,9 @@ def list_privileged_permissions(
 
 @dataclass(frozen=True, slots=True)
 class PrivilegeReason:
-    """Why one ServiceAccount is privileged: `binding` grants it `permission` in the namespace
-    `scope` ("" for cluster-wide).
+    """Why one ServiceAccount is privileged.
+
+    `binding` grants it `permission` in the namespace `scope`, or cluster-wide if that is "".
     """
 
     account: NamespacedName
@@ -204,8 +205,10 @@ BASELINE_PRIVILEGED_ACCOUNTS: Final = PrivilegedAccounts()
 
 @dataclass(frozen=True, slots=True)
 class PrivilegedRole:
-    """The most severe permission that a role grants if it is bound cluster-wide, in any namespace,
-    or in the namespace of a privileged ServiceAccount.
+    """The most severe permission that a role grants, for each place in which it can be bound.
+
+    It can be bound cluster-wide, in any namespace, or in the namespace of a privileged
+    ServiceAccount.
     """
 
     cluster_wide: RbacPermission
@@ -231,9 +234,10 @@ SeverityKey = tuple[bool, bool, int, NamespacedName, str, str]
 def rank_privilege_by_severity(
     privilege: PrivilegeReason, permission_ranks: Mapping[RbacPermission, int]
 ) -> SeverityKey:
-    """The sort key for reasons, the most severe first: cluster-wide permissions, then those in
-    another namespace, then those in the account's own. Names break ties, so that the order of
-    events does not matter.
+    """The sort key for reasons, the most severe first.
+
+    Cluster-wide permissions come first, then those in another namespace, then those in the
+    account's own. Names break ties, so that the order of events does not matter.
     """
     severity = (
         bool(privilege.scope),
@@ -290,9 +294,7 @@ def find_privileged_accounts_for_environments(
     identities: Iterable[AgentIdentity],
     environments: Collection[ProtectedEnvironment],
 ) -> PrivilegedAccounts:
-    """Find the privileged ServiceAccounts, taking into account the kinds and cloud accounts that
-    the environments list.
-    """
+    """Find the privileged ServiceAccounts, given the environments' kinds and cloud accounts."""
     return find_privileged_accounts(
         roles,
         bindings,
@@ -386,8 +388,7 @@ def find_privileged_accounts(
 def find_most_severe_permission_of_role(
     rules: tuple[PolicyRule, ...], permissions: tuple[RbacPermission, ...]
 ) -> PrivilegedRole | None:
-    """Return the most severe of `permissions` that the role grants, or None if it grants none of
-    them.
+    """Return the most severe of `permissions` that the role grants, or None if it grants none.
 
     Cached, since many roles have the same rules, and few of them change.
     """

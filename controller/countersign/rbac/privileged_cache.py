@@ -1,6 +1,4 @@
-"""Tracks the current privileged ServiceAccounts, for the admission checks and for the status that
-people read.
-"""
+"""Tracks the privileged ServiceAccounts, for admission checks and the status that people read."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -39,8 +37,7 @@ ALL_PRIVILEGED: Final = PrivilegedAccounts(
 
 
 class PrivilegedAccountTracker:
-    """Derives the privileged ServiceAccounts from roles, bindings, AgentIdentities and
-    environments.
+    """Derives the privileged ServiceAccounts from RBAC, AgentIdentities and environments.
 
     It calls `changed` when an RBAC change may have altered them.
     """
@@ -73,8 +70,9 @@ class PrivilegedAccountTracker:
         raise CannotDecideError("Roles and bindings are still being listed.")
 
     def format_status_lines(self) -> list[str]:
-        """Describe the privileged ServiceAccounts for the status of the environment `default`, the
-        most severe first. Our own accounts are left out.
+        """Describe the privileged ServiceAccounts for the status of the environment `default`.
+
+        The most severe come first. Our own accounts are left out.
         """
         found = (
             reason
@@ -87,8 +85,9 @@ class PrivilegedAccountTracker:
 
 
 class LivePrivilegedAccounts:
-    """Finds the privileged ServiceAccounts for the webhook, which never allows a request from its
-    cache alone.
+    """Finds the privileged ServiceAccounts for the webhook.
+
+    The webhook never allows a request from its cache alone.
     """
 
     def __init__(self, rbac_cache: RbacCache, authorizers: AccessReviewClient) -> None:
@@ -116,8 +115,9 @@ class LivePrivilegedAccounts:
     async def check_privilege_by_access_review(
         self, known_privileged: PrivilegedAccounts, namespace: str, name: str
     ) -> PrivilegedAccounts:
-        """Check one ServiceAccount with SubjectAccessReviews, and add it to `known_privileged` if it is
-        privileged.
+        """Check one ServiceAccount with SubjectAccessReviews.
+
+        Return `known_privileged`, with the account added if it is privileged.
 
         A permission that the cached RBAC does not explain may lead anywhere, so no approval opens
         that namespace's privileged accounts. Raises CannotDecideError.

@@ -1,5 +1,6 @@
-"""Finds the same privileged ServiceAccounts as `find_privileged_accounts`, but recomputes only what
-an RBAC change affects.
+"""Finds the same privileged ServiceAccounts as `find_privileged_accounts`, but incrementally.
+
+It recomputes only what an RBAC change affects.
 
 The unit of work is one namespace with its ServiceAccounts (`home` in the code). Its result depends
 on the bindings of its accounts, and on whether the namespaces in which they may take over other
@@ -63,8 +64,9 @@ _UNPRIVILEGED: Final = _NamespaceResult()
 
 
 class PrivilegedAccountIndex:
-    """An incremental index of the privileged ServiceAccounts. It takes the same inputs as
-    `find_privileged_accounts`.
+    """An incremental index of the privileged ServiceAccounts.
+
+    It takes the same inputs as `find_privileged_accounts`.
     """
 
     def __init__(
@@ -240,7 +242,7 @@ class PrivilegedAccountIndex:
         self._invalid_homes, self._invalid_roles = set(), set()
 
     def _find_dependent_namespaces(self, account_namespace: str) -> set[str]:
-        """The namespaces whose result depends on whether this one has a privileged ServiceAccount."""
+        """The namespaces whose result depends on whether this one has a privileged account."""
         if account_namespace in self._always_privileged:
             return set()
         groups = (
@@ -356,8 +358,9 @@ def _get_subject_namespaces(binding: Binding) -> set[str]:
 
 
 def _discard_from_index(index: dict[K, set[V]], key: K, value: V) -> None:
-    """Remove the value, and the key too if its set is then empty. Otherwise every namespace that
-    ever existed would use memory.
+    """Remove the value, and the key too if its set is then empty.
+
+    Otherwise every namespace that ever existed would use memory.
     """
     values = index.get(key, set())
     values.discard(value)

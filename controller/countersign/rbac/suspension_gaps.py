@@ -1,6 +1,4 @@
-"""What a suspended agent could still do by its RBAC permissions, and the bindings that grant it
-writes.
-"""
+"""What RBAC still lets a suspended agent do, and the bindings that grant it writes."""
 
 from dataclasses import dataclass, replace
 from typing import Final

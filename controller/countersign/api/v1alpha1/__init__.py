@@ -1,5 +1,4 @@
-"""Parses Countersign's five v1alpha1 custom resources, and Namespaces, from JSON into the core
-types.
+"""Parses our five v1alpha1 custom resources, and Namespaces, from JSON into the core types.
 
 Every `parse_*` function raises MalformedObjectError.
 """

@@ -467,8 +467,10 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
 
 
 def _parse_lockdown(obj: JsonObject) -> Lockdown | None:
-    """Parse `status.lockdown`. Decisions can rely on it, since only the operator may write the
-    status (policy `countersign-records`). Raises MalformedObjectError.
+    """Parse `status.lockdown`. Raises MalformedObjectError.
+
+    Decisions can rely on it, since only the operator may write the status (policy
+    `countersign-records`).
     """
     written = get_mapping(obj, "status").get("lockdown")
     if written is None:

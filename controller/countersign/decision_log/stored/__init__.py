@@ -2,9 +2,9 @@
 
 The log has two shares. Each is a ring: a fixed number of slots, each of which holds one segment, a
 DecisionLogSegment with the name SHARE-SLOT. All processes append batches of records to a share's
-newest segment, and `resourceVersion` puts their writes in order. A segment that is full or a day old
-is closed, and names the slot of its successor. The successor overwrites whatever is in that slot, so
-the size is bounded without any deletion.
+newest segment, and `resourceVersion` puts their writes in order. A segment that is full or a day
+old is closed, and names the slot of its successor. The successor overwrites whatever is in that
+slot, so the size is bounded without any deletion.
 
 - shares.py: which records each share gets, and how large it is.
 - segment.py: the format of segments and batches.

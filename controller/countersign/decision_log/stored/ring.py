@@ -33,11 +33,14 @@ class Appended:
     records: int | None
     """How many records the batch has, or None if the write only closed a segment."""
     size: int
-    """The bytes that the write cost etcd. A closed segment counts in full, since it uses up a slot."""
+    """The bytes that the write cost etcd. A closed segment counts in full: it uses up a slot."""
 
 
 class Ring:
-    """One share. The methods raise ApiError, and MalformedObjectError for an answer that is no list."""
+    """One share of the stored log.
+
+    The methods raise ApiError, and MalformedObjectError for an answer that is no list.
+    """
 
     def __init__(self, api: Api, clock: Clock, share: Share, slots: int) -> None:
         self._api = api

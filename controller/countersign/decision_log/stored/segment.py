@@ -31,8 +31,10 @@ _MAX_TEXT_LENGTH: Final = 512 * 1024
 
 @dataclass(frozen=True, slots=True)
 class BatchHeader:
-    """Each process numbers the records that it has for a share, from 0 on. The records of a batch
-    have consecutive numbers.
+    """The first line of a batch.
+
+    Each process numbers the records that it has for a share, from 0 on. The records of a batch have
+    consecutive numbers.
     """
 
     replica: str

@@ -18,7 +18,10 @@ class StoredLogVerification:
 
 
 def verify_stored_log(log: StoredLog, witnesses: Iterable[Witness]) -> StoredLogVerification:
-    """A witness of a record that is not stored is no fault, since records expire and get dropped."""
+    """Checks the chains and each record's hash, and compares the records with the witnesses.
+
+    A witness of a record that is not stored is no fault, since records expire and get dropped.
+    """
     result = StoredLogVerification()
     witnessed: dict[tuple[str, int], list[str]] = {}
     for witness in witnesses:

@@ -52,7 +52,7 @@ class _Queue:
             self.remove_before(self.first + 1)
 
     def list_next_lines(self) -> list[str]:
-        """Drops overlong records from the front, and returns the lines up to the next such record."""
+        """Drops overlong records from the front, and returns the lines up to the next such one."""
         while self.lines and len(self.lines[0]) > MAX_RECORD_LENGTH:
             self.remove_before(self.first + 1)
         return list(takewhile(lambda line: len(line) <= MAX_RECORD_LENGTH, self.lines))
@@ -95,8 +95,10 @@ class _ShareWriter:
         self._stored_at = ""
 
     async def flush(self, chain: ChainHead, *, stopping: bool) -> None:
-        """Raises CountersignError. A batch whose write failed may be stored twice; readers skip the
-        repeated records by their numbers.
+        """Stores the queued records. Raises CountersignError.
+
+        A batch whose write failed may be stored twice; readers skip the repeated records by their
+        numbers.
         """
         end = self.queue.end
         while self._stored_end < end:
@@ -136,8 +138,10 @@ class _ShareWriter:
 
 
 class StoredLogWriter:
-    """`add` takes each record of the process. Run `run` in a task, and call `stop` after
-    cancelling it. With a `size_mib` of 0, nothing is stored.
+    """Stores the records of this process, which `add` takes one by one.
+
+    Run `run` in a task, and call `stop` after cancelling it. With a `size_mib` of 0, nothing is
+    stored.
     """
 
     def __init__(

@@ -1,5 +1,6 @@
-"""Admission policies of the hardened profile that deny agents destructive updates to protected
-objects, such as scaling to zero, as a substitute for deleting them.
+"""Admission policies of the hardened profile that deny agents destructive updates.
+
+Such an update to a protected object, like scaling it to zero, is a substitute for deleting it.
 
 Daily work is allowed: scaling to one, deleting by name, replacing. An agent may also make such
 updates to its own work (`ownWork`), which it may delete anyway. Some destructive updates look like
@@ -128,8 +129,9 @@ _MAX_EXPRESSION_LENGTH: Final = 16_000
 def _build_protected_namespace_cel(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> str:
-    """CEL: whether an environment protects the namespace, and the namespace is not the agent's own
-    work. Cluster-scoped objects are always protected.
+    """CEL: whether an environment protects the namespace, and it is not the agent's own work.
+
+    Cluster-scoped objects are always protected.
     """
     inside = [
         join_with_and(
@@ -176,8 +178,9 @@ def _build_delete_collection_cel() -> str:
 
 
 def _build_scale_to_zero_cel() -> str:
-    """CEL: whether the request scales an object of any kind to zero, through the `scale`
-    subresource (which omits a 0) or in the object itself.
+    """CEL: whether the request scales an object to zero, other than a Deployment or StatefulSet.
+
+    It may use the `scale` subresource (which omits a 0), or change the object itself.
     """
     scale = join_with_and(
         build_subresource_is_cel("scale"),
@@ -207,8 +210,10 @@ def _build_replicas_cel(object_variable: str, default: str) -> str:
 
 
 def _build_autoscale_to_zero_cel() -> str:
-    """CEL: whether the request writes an autoscaler that may scale to zero (the feature
-    HPAScaleToZero), or pauses a KEDA ScaledObject at zero.
+    """CEL: whether the request lets an autoscaler scale a workload to zero.
+
+    It writes a HorizontalPodAutoscaler with a minimum of zero (the feature HPAScaleToZero), or
+    pauses a KEDA ScaledObject at zero.
     """
     kind = join_with_and(
         build_operation_in_cel("CREATE", "UPDATE"),
@@ -238,8 +243,9 @@ def _build_autoscale_to_zero_cel() -> str:
 def _build_crd_policy(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
-    """Build the policy that denies agents changes to a CRD's spec. Removing a version or a property
-    hides or empties all objects of that kind at once.
+    """Build the policy that denies agents changes to a CRD's spec.
+
+    Removing a version or a property hides or empties all objects of that kind at once.
     """
     spec = {
         "failurePolicy": "Fail",

@@ -1,17 +1,19 @@
 """`policy_jail`: uses API Priority and Fairness to block agents' writes to admission policies.
 
 Writes to admission policies skip all policies and webhooks, except those loaded from files on the
-API server's host (docs/security/static-manifest.md), which few clusters can have. Priority and Fairness
-exists on every cluster and runs before authorization, so it blocks a cluster-admin too. A priority
-level with no seats (a "jail", KEP-1040) never dispatches its one queued request, and answers 429 to
-all others. A FlowSchema assigns the agents' writes to admissionregistration.k8s.io to that level.
+API server's host (docs/security/static-manifest.md), which few clusters can have. Priority and
+Fairness exists on every cluster and runs before authorization, so it blocks a cluster-admin too. A
+priority level with no seats (a "jail", KEP-1040) never dispatches its one queued request, and
+answers 429 to all others. A FlowSchema assigns the agents' writes to admissionregistration.k8s.io
+to that level.
+
 The level must queue: one that rejects immediately would let a single request through whenever none
 is running (apiserver: queueset.go, canAccommodateSeatsLocked). FlowSchemas do pass through
 admission, and the policy `countersign-guards` protects this one, so the two protect each other.
 
 It does not block members of system:masters (a mandatory FlowSchema exempts them), impersonated
-requests (they count as the impersonated user's), or agents identified by a glob or by `extra`,
-since FlowSchemas only match exact names and groups.
+requests (they count as the impersonated user's), or agents whose subject has a glob, `groups` or
+`extra`, since a FlowSchema's subject only matches one exact name or group.
 """
 
 from collections.abc import Iterable
@@ -33,8 +35,9 @@ _GROUP: Final = "admissionregistration.k8s.io"
 def build_policy_write_throttle(
     cluster_config: ClusterConfig, identities: Iterable[AgentIdentity]
 ) -> list[AdmissionObject]:
-    """Return the PriorityLevelConfiguration and FlowSchema, or nothing if `policy_jail` is off or a
-    FlowSchema can match no agent.
+    """Return the PriorityLevelConfiguration and the FlowSchema.
+
+    Return nothing if `policy_jail` is off, or if a FlowSchema can match no agent.
     """
     subjects = [
         flow_subject
@@ -76,8 +79,9 @@ def can_flow_schema_throttle_agent(identity: AgentIdentity) -> bool:
 
 
 def _to_flow_schema_subject(subject: Subject) -> Json | None:
-    """Convert a subject to a FlowSchema subject. Return None if a FlowSchema cannot express it
-    without matching additional users.
+    """Convert a subject to a FlowSchema subject.
+
+    Return None if a FlowSchema cannot express it without matching additional users.
     """
     if subject.groups or subject.extra:
         return None

@@ -153,8 +153,9 @@ def _build_restricted_kinds_policy(
 
 
 def _build_is_countersign_rbac_cel() -> str:
-    """Return CEL that matches Countersign's roles and bindings, bindings to its roles, and roles
-    that aggregate into them.
+    """Return CEL that matches Countersign's roles and bindings.
+
+    It also matches bindings to those roles, and roles that aggregate into them.
     """
     return join_with_or(
         _build_is_countersign_name_cel("variables.name"),
@@ -208,8 +209,10 @@ def _build_countersign_namespace_policy(
 
 
 def _build_cleaner_deletes_undo_data_cel(cluster_config: ClusterConfig) -> str:
-    """Return CEL that matches a ServiceAccount that deletes what `undo` needs, as jobs that clean
-    up unused ConfigMaps and Secrets do. They do not send the option `DISCARD_OPTION`.
+    """Return CEL that matches a ServiceAccount that deletes what `undo` needs.
+
+    Jobs that clean up unused ConfigMaps and Secrets do that. They do not send the option
+    `DISCARD_OPTION`.
     """
     labels = quote_string_list((LABEL_HISTORY, LABEL_KEPT, ENTRY_KEY))
     return join_with_and(

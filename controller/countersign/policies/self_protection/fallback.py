@@ -1,9 +1,10 @@
-"""Fallback policies that replace the webhook configuration while something, such as an agent's own
-policy, blocks the operator from restoring it.
+"""Fallback policies that replace the webhook configuration while the operator cannot restore it.
 
-They deny every request that would go to the webhook, as if the webhook were down, so they let
-revocations pass (policies/revocations.py). Nothing can block their creation, since writes to
-admission policies skip admission policies and webhooks
+An agent's own policy, for example, can block the operator.
+
+The fallback policies deny every request that would go to the webhook, as if the webhook were down,
+so they let revocations pass (policies/revocations.py). Nothing can block their creation, since
+writes to admission policies skip admission policies and webhooks
 (https://kubernetes.io/docs/reference/access-authn-authz/validating-admission-policy/).
 """
 

@@ -10,8 +10,9 @@ is deleted with the owning ClusterRole even when Countersign is not running. Nob
 ClusterRole an owner.
 
 The policy exists twice, under two names. The API server reloads policies about once a second, so an
-attacker must have both weakened at the same reload (docs/reference/performance.md, the tamper race). A policy
-in a file on the API server's host removes that race (docs/security/static-manifest.md).
+attacker must have both weakened at the same reload
+(docs/reference/performance.md, the tamper race). A policy in a file on the API server's host
+removes that race (docs/security/static-manifest.md).
 """
 
 from typing import Final
@@ -69,9 +70,7 @@ _FLOW_CONTROL_RESOURCES: Final = (
 def build_self_protection_policies(
     cluster_config: ClusterConfig, webhook_configuration: AdmissionObject
 ) -> list[AdmissionObject]:
-    """Return both copies of the policy. `webhook_configuration` is the webhook configuration that they must
-    accept.
-    """
+    """Return both copies of the policy, which must accept `webhook_configuration`."""
     webhook, definition, role = (
         build_resource_in_cel(_WEBHOOK_CONFIGURATIONS),
         build_resource_in_cel(["customresourcedefinitions"]),
@@ -204,15 +203,17 @@ def build_self_protection_policies(
 
 
 def _build_installed_without_helm_cel() -> str:
-    """Return CEL that detects an installation without Helm. Its namespace is in the manifest file
-    that people delete to uninstall (deploy/manifests).
+    """Return CEL that detects an installation without Helm.
+
+    Its namespace is in the manifest file that people delete to uninstall (deploy/manifests).
     """
     return 'oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"'
 
 
 def _build_countersign_still_installed_cel(cluster_config: ClusterConfig) -> str:
-    """Return CEL that checks whether the operator still has its permissions. Uninstalling removes
-    those immediately, but these policies only some seconds later.
+    """Return CEL that checks whether the operator still has its permissions.
+
+    Uninstalling removes those immediately, but these policies only some seconds later.
     """
     account = f"authorizer.serviceAccount({quote_string(cluster_config.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
     return f"{account}.group({quote_string(GROUP)}).resource('protectedenvironments').subresource('status').check('patch').allowed()"

@@ -1,5 +1,4 @@
-"""Makes the API server accept the webhook configuration only with the structure that the operator
-wrote.
+"""Makes the API server deny a webhook configuration whose structure the operator did not write.
 
 A third-party mutating policy could add a match condition or a selector to the operator's own write.
 Validating admission sees the mutated object
@@ -55,9 +54,7 @@ than many short ones.
 
 
 def build_same_webhook_structure_cel(webhook_configuration: AdmissionObject) -> list[str]:
-    """Return CEL expressions that are all true if `object` has the same structure as this webhook
-    configuration.
-    """
+    """Return CEL expressions that are all true if `object` has this configuration's structure."""
     hooks: Sequence[Json] = webhook_configuration.body["webhooks"]
     there = "object.?webhooks.orValue([])"
     demands = [

@@ -77,8 +77,9 @@ def _build_agent_deletion_webhook(
     *,
     protect_workloads: bool,
 ) -> Json:
-    """Matches deletions, scale-downs of StatefulSets, their custom autoscalers, and namespaces that
-    leave an environment.
+    """Matches deletions, scale-downs of StatefulSets, and namespaces that leave an environment.
+
+    It also matches the custom autoscalers of StatefulSets.
 
     `protect_workloads`: whether workloads are protected from agents.
     """
@@ -140,8 +141,10 @@ def _build_autoscales_statefulset_cel() -> str:
 def _build_destructive_write_webhook(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard], *, protect_workloads: bool
 ) -> Json:
-    """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs: a new
-    StatefulSet with such a retention policy, and built-in autoscalers of any StatefulSet.
+    """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs.
+
+    PVCs may be deleted by a new StatefulSet with such a retention policy, and by a built-in
+    autoscaler of any StatefulSet.
     """
     deletes_pvcs = join_with_or(
         *(

@@ -1,9 +1,10 @@
-"""The webhook configuration: which requests the API server sends to the webhook (invariants 8 and
-9).
+"""The webhook configuration: which requests the API server sends to the webhook.
 
-Every entry fails closed, except those for revocations and for environments in Audit mode. An entry's
-rules select the kinds. Its matchConditions, compiled from AgentIdentities and ProtectedEnvironments,
-select the requesters. Nobody else's requests leave the API server.
+See invariants 8 and 9. Every entry fails closed, except those for revocations, for environments in
+Audit mode, and for agents that scale Deployments in kube-system.
+
+An entry's rules select the kinds. Its matchConditions, compiled from AgentIdentities and
+ProtectedEnvironments, select the requesters. Nobody else's requests leave the API server.
 """
 
 from collections.abc import Sequence
@@ -28,7 +29,10 @@ def build_webhook_configuration(
     environments: Sequence[ProtectedEnvironment],
     agent_rule_webhooks: Sequence[Json],
 ) -> AdmissionObject:
-    """The ValidatingWebhookConfiguration `countersign`. `agent_rule_webhooks`: the agent rules' entries."""
+    """Build the ValidatingWebhookConfiguration `countersign`.
+
+    `agent_rule_webhooks` are the entries for the agent rules.
+    """
     entries = [
         *build_webhooks_for_agents(cluster_config, agent_shards, environments),
         *agent_rule_webhooks,

@@ -147,8 +147,9 @@ def _build_revocation_webhook(cluster_config: ClusterConfig, is_rejection_cel: s
 
 
 def _build_heartbeat_webhook(cluster_config: ClusterConfig) -> Json:
-    """Matches only the operator's dry runs, which test whether the API server can reach the webhook
-    (operator/webhook_probe.py).
+    """Matches only the operator's dry runs, which test that the API server can reach the webhook.
+
+    operator/webhook_probe.py sends them.
     """
     is_heartbeat = join_with_and(
         "request.?dryRun.orValue(false)",

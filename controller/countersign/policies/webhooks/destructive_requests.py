@@ -96,8 +96,9 @@ def match_scale_to_zero() -> str:
 
 
 def match_update_causing_outage() -> str:
-    """CEL: the update scales a workload to zero, or releases the address of a load balancer, which
-    the cloud provider then gives to somebody else.
+    """CEL: the update scales a workload to zero, or releases the address of a load balancer.
+
+    The cloud provider then gives that address to somebody else.
     """
     is_service = join_with_and(
         'request.resource.group == ""',

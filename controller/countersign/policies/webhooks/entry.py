@@ -1,4 +1,4 @@
-"""Builds one entry of the webhook configuration, and the match conditions that select requesters."""
+"""Builds one entry of the webhook configuration, and the conditions that select requesters."""
 
 from collections.abc import Sequence
 
@@ -25,9 +25,11 @@ def build_webhook_entry(
     protection_levels: Sequence[str] = (),
     fail_open: bool = False,
 ) -> Json:
-    """`protection_levels`: the entry only matches namespaces whose protection label has such a value.
+    """Build one entry of the validating webhook configuration.
 
-    `fail_open`: without an answer from the webhook, the request is allowed after a short timeout.
+    With `protection_levels`, the entry only matches namespaces whose protection label has one of
+    these values. With `fail_open`, a request is allowed after a short timeout if the webhook does
+    not answer.
     """
     selector = (
         {

@@ -1,5 +1,6 @@
-"""The webhook entries for environments with `protectFrom: People` or `Everyone`. They select by the
-namespace that a request touches.
+"""The webhook entries for environments with `protectFrom: People` or `Everyone`.
+
+They select by the namespace that a request touches.
 """
 
 from collections.abc import Sequence
@@ -120,12 +121,14 @@ def _build_cluster_and_namespaced_webhooks(
     protection_levels: Sequence[str],
     already_matched_environments: Sequence[ProtectedEnvironment] = (),
 ) -> list[Json]:
-    """One entry for cluster-scoped kinds, and one for objects in namespaces with these `protection_levels`.
+    """Build one entry for cluster-scoped kinds, and one for namespaced objects.
+
+    The second only matches namespaces with these `protection_levels`.
 
     Updates match only for humans: operators and storage drivers must be able to add owners and to
     release volumes.
 
-    `already_matched_environments`: environments that have entries already. A request that matched two entries would be
+    `already_matched_environments` have entries already. A request that matched two entries would be
     recorded twice.
     """
     for_humans = name.startswith("people")
