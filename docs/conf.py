@@ -23,6 +23,7 @@ exclude_patterns = [".*", "build", "charts", "controller", "tests"]
 root_doc = "docs/README"
 
 extensions = ["myst_parser", "sphinx_copybutton"]
+smartquotes = False  # or a search for a denial's `--dry-run` or apostrophe would find nothing
 myst_heading_anchors = 6  # as GitHub makes them
 myst_enable_extensions = ["html_image"]  # GitHub sizes an image only by <img width>
 suppress_warnings = ["toc.not_included"]  # `_unlisted` says the same, and what to do
