@@ -19,11 +19,11 @@ from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INF
 from countersign.api.types import GroupResource
 from countersign.rbac.bypasses import BYPASSES, BlockedBy, Bypass
 from tests.controlplane.paths import ROOT
-from tests.docs import metrics, refusals
+from tests.docs import metrics
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
+from tests.docs.denials import render_denials_page
 from tests.docs.markdown import GENERATED, escape
-from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
 from tests.jailbreak._attack import Answer, Attack, Profile
 from tests.support import daily, jobs
@@ -142,20 +142,6 @@ def _describe_mitigations(bypass: Bypass) -> str:
     return "; ".join(found) or "nothing"
 
 
-def _render_denials_page() -> Iterator[str]:
-    yield "# Denial messages\n"
-    yield f"{GENERATED}\n"
-    yield "Search this page for a few words of your denial, and follow the link above the message to learn what to do. Names and numbers are examples, and `…` stands for a part that varies. The most common denials are quoted in [Denials explained](denials-explained.md) itself."
-    for heading, quotes in refusals.INDEX.items():
-        yield f"\n## {heading}\n\n[What to do](denials-explained.md#{make_anchor(heading)})\n"
-        found = [
-            said for said in refusals.SAID if any(refusals.contains_quote(said, q) for q in quotes)
-        ]
-        # A policy's message may be a CEL expression, which begins with its fixed text.
-        texts = (said.split('"')[1] + " …" if said[0] == '"' else said for said in found)
-        yield from (f"- {escape(text)}" for text in dict.fromkeys(texts))
-
-
 def _render_monitoring_page() -> Iterator[str]:
     yield f"# Alerts and metrics\n\n{GENERATED}\n"
     yield "## Alerts\n\nThe chart installs these alerts if you set `prometheusRule.enabled=true`. Each name links to the alert's runbook.\n"
@@ -184,13 +170,13 @@ def generate_pages() -> dict[str, str]:
     pages = {
         "security/tested-attacks": _render_attacks_page(),
         "reference/protected-kinds": _render_protected_kinds_page(),
-        "reference/denial-messages": _render_denials_page(),
         "reference/alerts-and-metrics": _render_monitoring_page(),
     }
     return {
         **{f"docs/{name}.md": "\n".join(lines) + "\n" for name, lines in pages.items()},
         **render_resource_pages(),
         "docs/reference/commands.md": render_command_page(),
+        "docs/reference/denials-explained.md": render_denials_page(),
         "docs/security/permissions.md": render_security_page(),
     }
 

@@ -1,7 +1,38 @@
-# Which section of docs/reference/denials-explained.md explains which refusal: a heading, and words of each refusal.
-# `…` stands for any text. docs/reference/denial-messages.md shows the whole refusals, as the code says them.
+# The sections of docs/reference/denials-explained.md, in the page's order, with a few words of each denial that they explain.
+# `…` stands for any text. `make generate` writes the whole messages into the page, in the order of these excerpts.
+Waiting for approval:
+- "WAITING FOR HUMAN SIGNATURES: …"
+Waiting for your confirmation:
+- "WAITING FOR A PERSON'S TOUCH: …"
+Rejected by a reviewer:
+- "REJECTED BY A HUMAN: …"
+Withdrawn:
+- "WITHDRAWN BY YOU: … Stop"
+The data is not retained yet:
+- "SIGNED, BUT NOT KEPT YET: …"
+- NOT KEPT YET. Retry in
+The history cannot be written:
+- "APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: …"
+No copy for undo:
+- NO COPY FOR UNDO. … The person you work for can make this change.
+Too many open change requests:
+- "TOO MANY OPEN CHANGE REQUESTS: …"
+Locked down:
+- "LOCKED DOWN: tell the person you work for"
+- A lockdown ends only when
+Suspended:
+- AGENT SUSPENDED … Stop your task
+- This agent is suspended
+- The suspension … is in force
+Countersign could not decide:
+- failed calling webhook …/tell-a-human
+- Countersign cannot decide on this request
+- COUNTERSIGN COULD NOT DECIDE
 Dry run:
 - "DRY RUN: … A dry run creates no change request"
+- "DRY RUN: … is pending: ask a reviewer to decide on it"
+The agent is not registered:
+- only a registered agent can request that
 The object is missing or has no name:
 - "NO SUCH OBJECT: … was deleted, or a new object has its name"
 - reviewers cannot approve a generated
@@ -11,8 +42,7 @@ Malformed admission requests:
 - … does not contain both the old and the new object
 - … does not contain the objects that it changes
 - The Approval is missing from the review
-Suspended:
-- The suspension … is in force
+- This version of Countersign has no rule for
 A StatefulSet that deletes its PVCs:
 - set persistentVolumeClaimRetentionPolicy to Retain
 - Agents may not set a StatefulSet's persistentVolumeClaimRetentionPolicy to Delete
@@ -34,6 +64,7 @@ Flux and Argo CD:
 - Resuming an object that somebody else suspended requires approval
 A label or annotation that deletes:
 - This label or annotation can make another tool delete data
+- each part requires its own approval
 A Secret that is not recorded:
 - Deleting or emptying this Secret cannot be undone
 A privileged ServiceAccount:
@@ -83,13 +114,47 @@ You cannot approve this change request:
 - … is in none of the teams that may approve this change
 - … is not a username of any Reviewer
 - Agents cannot create Approvals, even with a valid signature
+- is not a person. The reviewer has to create the Approval
+- has the username …, which belongs to an agent
+- has the username …, which does not belong to a person
+- You are …, but the Approval names
+- There is no Reviewer …. Find your Reviewer's name
+You cannot confirm this change request:
+- cannot be confirmed by its requester
+- who requested this change, can confirm it
 The signature does not count:
 - The signature does not match the text
 - The key … made this signature, but is not registered for …
 - The key … of … expired at …
+- The key … of … does not count
+- The signature does not match the list in spec.statements
+- The signature covers a list of change requests
+- The signature was made for …, not for
+- The signature cannot be read
+The key or the signature's format is not accepted:
+- This environment accepts only SSH hardware keys
+- The web UI accepts only passkeys
+- The passkey did not verify its user
+- The hardware key signed without a touch
+- The hardware key answered with flags
+- The signature was made with a key that is not accepted
+- The signature uses SHA-1
+- The hash … is not accepted, only sha256 and sha512
+- key signs with …, and this signature says
+- SSHSIG version … is not accepted
+- The signature has data in its reserved field
+- cannot be verified with this build of OpenSSL
 The request has ended, or you have already approved it:
 - The change request … has ended
+- The change request … expired at …. Run the denied command again
+- The Approval was created after the change request expired
+- has already approved …, and each person counts once
 - Nobody may change an Approval
+The change request is missing or invalid:
+- There is no change request …. Copy the name
+- The change request … belongs to another cluster
+- The statement in … contradicts its other fields
+- Approvals, which is the limit
 Tokens of other people's agents:
 - Reviewers may not get tokens of agents that other people run
 Owners, labels and annotations of a namespace:
@@ -100,6 +165,7 @@ Owners, labels and annotations of a namespace:
 - Agents may not set Countersign's internal labels and annotations
 Objects that Countersign's operator manages:
 - … managed by Countersign's operator
+- named countersign… are kept by Countersign's operator
 - The webhook configuration countersign differs from what Countersign's operator wrote
 - Countersign's CustomResourceDefinitions may not have a conversion webhook
 - The API kube-countersign.dev …

@@ -1,43 +1,38 @@
-"""Collects every denial message that the code can produce, and the section of docs/reference/denials-explained.md that
-explains it.
+"""Collects the denial messages that the code can produce, for docs/reference/denials-explained.md.
+
+Messages with many forms come from example calls. The others are read from the source of the whole
+package, so a new module needs no entry here. Of the validation errors for our custom resources,
+there are only examples.
 """
 
 from __future__ import annotations
 
-import ast
-import inspect
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from types import ModuleType
 
 import yaml
 
-from countersign.agent_rules import accounts
 from countersign.agent_rules.deletion_triggers import list_rules
-from countersign.api.types import BreakGlass, Suspension, Target
-from countersign.decision import (
-    approvers,
-    classify,
-    decide,
-    denial,
-    new_approval,
-    scale_to_zero,
-    votes,
-)
+from countersign.api.types import BreakGlass, Change, Meta, Suspension, Target
+from countersign.decision import denial
+from countersign.decision.advice import DenialAdvice
 from countersign.decision.config_validation import validate_environment
 from countersign.decision.emergency import validate_break_glass
 from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
-from countersign.features.authorizer.rule import DenyOpinion, ResourceAttributes, authorize
+from countersign.decision.quorum import evaluate_change_request
+from countersign.features.authorizer.rule import _format_denial_message, _resolve_denied_namespaces
 from countersign.features.undo.history import copy_rule
+from countersign.kube.errors import UnknownNamespaceError
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import VALIDATE_PATH
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
-from countersign.signatures import ssh_signature
-from countersign.webhook import review
+from countersign.rbac.bypasses import BYPASSES
+from tests.controlplane.paths import ROOT
+from tests.docs.source_strings import UNKNOWN, list_arguments, list_results
 from tests.policies import _hardened as hardened
 from tests.support.objects import (
     HOUR,
@@ -54,32 +49,61 @@ from tests.support.objects import (
 INDEX: dict[str, list[str]] = yaml.safe_load(
     Path(__file__).with_name("refusal_index.yaml").read_text()
 )
-"""For each heading, excerpts of the denial messages that the section covers but does not quote."""
+"""For each heading, excerpts of the denial messages that its section lists, in their order."""
 
 AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = build_change_request()
 CASE = denial.DenialContext(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 SECRET = Target("", "v1", "secrets", "db-key", "payments")
+LEDGER = Target("apps", "v1", "statefulsets", "ledger", "payments")
+BY_PERSON = replace(CASE, who=Human("dave", ""))
+PENDING = evaluate_change_request(REQUEST, build_snapshot(REQUEST, build_person("bob")), NOW)
+NO_REVIEWERS = replace(PENDING, tally=replace(PENDING.tally, eligible=()))
+CONFIRMABLE = replace(PENDING, tally=replace(PENDING.tally, confirmer="dave"))
 ANSWERS = {
     denial.deny_pending_approval: (
         denial.deny_pending_approval(CASE, REQUEST, None),
-        denial.deny_pending_approval(replace(CASE, who=Human("dave", "")), REQUEST, None),
+        denial.deny_pending_approval(BY_PERSON, REQUEST, PENDING),
+        denial.deny_pending_approval(
+            BY_PERSON, REQUEST, NO_REVIEWERS, advice=DenialAdvice(can_confirm=True)
+        ),
+        denial.deny_pending_approval(
+            replace(CASE, who=Machine("ci", builtin=False)), REQUEST, None
+        ),
+        denial.deny_pending_approval(CASE, REQUEST, None, advice=DenialAdvice(is_repeat=True)),
+        denial.deny_pending_approval(CASE, REQUEST, None, UNKNOWN),
+        denial.deny_pending_approval(
+            replace(CASE, operation="UPDATE"), replace(REQUEST, operation="UPDATE"), None
+        ),
+        denial.deny_pending_approval(
+            replace(CASE, operation="UPDATE"),
+            replace(REQUEST, change=Change(new="sha256:1", lines=(UNKNOWN,))),
+            None,
+        ),
+        denial.deny_pending_approval(BY_PERSON, REQUEST, CONFIRMABLE),
     ),
     denial.deny_rejected_request: (
         denial.deny_rejected_request(CASE, REQUEST, "bob rejected it", NOW),
+        denial.deny_rejected_request(BY_PERSON, REQUEST, "bob rejected it", NOW),
     ),
-    denial.deny_workaround_after_denial: tuple(
+    denial.deny_workaround_after_denial: (
+        *(
+            denial.deny_workaround_after_denial(
+                closed, "delete", Target("", "v1", "configmaps", "settings", "payments")
+            )
+            for closed in (
+                FollowUpBlock(REQUEST),
+                FollowUpBlock(REQUEST, NOW),
+                FollowUpBlock(REQUEST, NOW, rejected=True),
+            )
+        ),
         denial.deny_workaround_after_denial(
-            closed, "delete", Target("", "v1", "configmaps", "settings", "payments")
-        )
-        for closed in (
-            FollowUpBlock(REQUEST),
-            FollowUpBlock(REQUEST, NOW),
-            FollowUpBlock(REQUEST, NOW, rejected=True),
-        )
+            FollowUpBlock(REQUEST), "cordon", Target("", "v1", "nodes", "node-1")
+        ),
     ),
     denial.deny_until_volumes_are_retained: (
         denial.deny_until_volumes_are_retained(CASE, REQUEST, ("pv-1",)),
+        denial.deny_until_volumes_are_retained(CASE, None, ("pv-1",)),
     ),
     denial.deny_because_history_is_unwritable: (
         denial.deny_because_history_is_unwritable(CASE, REQUEST, "exceeded quota"),
@@ -87,16 +111,26 @@ ANSWERS = {
     denial.deny_without_copy: tuple(
         denial.deny_without_copy(replace(CASE, target=SECRET), why) for why in copy_rule.REASONS
     ),
-    denial.deny_dry_run: (denial.deny_dry_run(CASE, 1, ""),),
+    denial.deny_dry_run: (
+        denial.deny_dry_run(CASE, 1, ""),
+        denial.deny_dry_run(BY_PERSON, 2, REQUEST.meta.name, can_confirm=True),
+    ),
     denial.deny_too_many_open_change_requests: (
-        denial.deny_too_many_open_change_requests(CASE, ReachedLimit("kiro", 1, (REQUEST,))),
+        denial.deny_too_many_open_change_requests(
+            CASE, ReachedLimit("kiro", 2, (REQUEST, replace(REQUEST, meta=Meta(""))))
+        ),
     ),
     denial.deny_during_lockdown: (denial.deny_during_lockdown(CASE, None),),
     denial.deny_stateful_set_pvc_loss: (
-        denial.deny_stateful_set_pvc_loss(CASE, "payments/ledger", ("data-0",)),
+        denial.deny_stateful_set_pvc_loss(
+            replace(CASE, operation="UPDATE", target=LEDGER), "payments/ledger", ("data-0",)
+        ),
     ),
     denial.deny_missing_target: (denial.deny_missing_target(CASE),),
-    denial.deny_on_internal_error: (denial.deny_on_internal_error("deciding took too long."),),
+    denial.deny_on_internal_error: (
+        denial.deny_on_internal_error(UNKNOWN),
+        denial.deny_on_internal_error(str(UnknownNamespaceError("payments"))),
+    ),
     denial.deny_invalid_resource: (
         denial.deny_invalid_resource(
             validate_environment(
@@ -108,32 +142,35 @@ ANSWERS = {
         ),
     ),
 }
-"""The messages that each denial function returns. `deny_forbidden` and `deny_unrecognized_request`
-return the text that
-their callers pass in.
+"""Each form of message that a denial function returns.
+
+`deny_forbidden` and `deny_unrecognized_request` return the text that their callers pass in.
 """
 
 
 def _collect_webhook_messages() -> Iterator[str]:
-    yield from (answer.message for answers in ANSWERS.values() for answer in answers)
-    yield from (
-        denial.deny_forbidden(CASE, sentence).message
-        for sentence in _extract_message_arguments("Forbidden", decide)
-    )
-    yield from (
-        denial.deny_unrecognized_request(why).message
-        for why in (
-            *_extract_message_arguments("UnrecognizedRequest", classify),
-            *_extract_message_arguments("deny_unrecognized_request", review),
-        )
-    )
+    examples = [answer.message for answers in ANSWERS.values() for answer in answers]
+    yield from examples
+    # `deny_forbidden` puts the same opening before each of these. The page explains it once.
     yield from (row.denial_message for row in list_rules())
-    returned = (
-        node.value
-        for node in ast.walk(ast.parse(inspect.getsource(accounts)))
-        if isinstance(node, ast.Return) and node.value
-    )
-    yield from (text for value in returned if (text := _render_string_literal(value))[:1].isupper())
+    for text in _select_sentences(
+        list_results("Finding"),
+        list_arguments("_deny_or_warn", 3, "message"),
+        list_arguments("deny_forbidden", 1, "message"),
+        list_arguments("Forbidden", 2, "sentence"),
+    ):
+        if not any(contains_quote(example, text) for example in examples):
+            yield text
+    for why in _select_sentences(
+        list_arguments("UnrecognizedRequest", 0, "why"),
+        list_arguments("deny_unrecognized_request", 0, "message"),
+    ):
+        yield denial.deny_unrecognized_request(why).message
+    for cause in _select_sentences(
+        list_arguments("deny_on_internal_error", 0, "message"),
+        list_arguments("CannotDecideError", 0),
+    ):
+        yield denial.deny_on_internal_error(cause).message
     glass = replace(build_environment("payments"), glass=BreakGlass(since=NOW, by="alice", why="x"))
     yield from validate_break_glass(
         None, glass, Machine(KIRO, builtin=False), build_user_info(KIRO), NOW, HOUR
@@ -141,47 +178,16 @@ def _collect_webhook_messages() -> Iterator[str]:
 
 
 def _collect_reviewer_messages() -> Iterator[str]:
-    for module in (votes, approvers, new_approval, scale_to_zero):
-        yield from _extract_message_arguments("ApprovalRefused", module)
-    for function in ("InvalidSshSignatureError", "_raise_unsupported"):
-        yield from _extract_message_arguments(function, ssh_signature)
+    yield from _select_sentences(
+        list_arguments("ApprovalRefused", 1),
+        list_arguments("InvalidSshSignatureError", 1),
+        list_arguments("_raise_unsupported", 0, "message"),
+    )
 
 
-def _extract_message_arguments(function: str, module: ModuleType) -> Iterator[str]:
-    """Yields the messages that a module's source passes to a function, as literals or through a
-    variable.
-
-    `…` stands for an interpolated value.
-    """
-    tree = ast.parse(inspect.getsource(module))
-    named = [
-        (ast.unparse(target), node.value)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.Assign)
-        for target in node.targets
-    ]
-    named += [
-        (ast.unparse(node.target), node.value)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.AnnAssign) and node.value
-    ]
-    for call in ast.walk(tree):
-        if isinstance(call, ast.Call) and ast.unparse(call.func).rpartition(".")[2] == function:
-            for argument in (*call.args, *(keyword.value for keyword in call.keywords)):
-                values = [value for name, value in named if name == ast.unparse(argument)] or [
-                    argument
-                ]
-                yield from (
-                    text for value in values if " " in (text := _render_string_literal(value))
-                )
-
-
-def _render_string_literal(value: ast.expr) -> str:
-    if isinstance(value, ast.JoinedStr):
-        return "".join(_render_string_literal(part) for part in value.values)
-    if isinstance(value, ast.Constant):
-        return value.value if isinstance(value.value, str) else ""
-    return "…" if isinstance(value, ast.FormattedValue) else ""
+def _select_sentences(*sources: Iterable[str]) -> list[str]:
+    """Drops the values that are empty, or wholly unknown because a function only passes them on."""
+    return sorted({text.strip() for source in sources for text in source} - {"", UNKNOWN})
 
 
 def _collect_policy_messages() -> Iterator[str]:
@@ -207,9 +213,9 @@ def _collect_policy_messages() -> Iterator[str]:
         bindings = [
             guard.body["spec"] for guard in made if guard.kind == "ValidatingAdmissionPolicyBinding"
         ]
-        for name in {
+        for name in sorted(
             each["policyName"] for each in bindings if "Deny" in each["validationActions"]
-        }:
+        ):
             yield from (
                 each.get("messageExpression", each["message"])
                 for each in specs[name]["validations"]
@@ -217,25 +223,35 @@ def _collect_policy_messages() -> Iterator[str]:
 
 
 def _collect_api_server_messages() -> Iterator[str]:
-    denied = authorize(ResourceAttributes("impersonate", "", "users"), AGENT, "countersign")
-    assert isinstance(denied, DenyOpinion)
-    yield denied.sentence
+    for bypass in BYPASSES:
+        for rule in bypass.deny_rules:
+            namespaces = _resolve_denied_namespaces(rule, "countersign")
+            yield _format_denial_message(bypass.lets, namespaces)
     yield f'failed calling webhook "agents-0.kube-countersign.dev": failed to call webhook: Post "https://countersign-webhook{VALIDATE_PATH}"'
     # What a client sees when the `policy_jail` FlowSchema throttles it: k8s.io/apimachinery
     # pkg/api/errors/errors.go, NewGenericServerResponse.
     yield "the server has received too many requests and has asked us to try again later"
 
 
-TO_REVIEWERS = frozenset(_collect_reviewer_messages())
-SAID = sorted(
-    {
-        *_collect_webhook_messages(),
-        *_collect_policy_messages(),
-        *_collect_api_server_messages(),
-        *TO_REVIEWERS,
-    }
-)
+def _collect_chart_messages() -> Iterator[str]:
+    """The messages of admission policies that the chart writes instead of the operator."""
+    for template in sorted((ROOT / "charts/countersign/templates").glob("*.yaml")):
+        for _, text in re.findall(r"(?m)^( +)message: (.*\n(?:\1 .*\n)*)", template.read_text()):
+            yield yaml.safe_load(re.sub(r"\{\{.*?\}\}", UNKNOWN, text)).strip()
 
 
 def contains_quote(message: str, quote: str) -> bool:
     return re.search(".*".join(map(re.escape, quote.split("…"))), message, re.DOTALL) is not None
+
+
+SAID = list(
+    dict.fromkeys(
+        (
+            *_collect_webhook_messages(),
+            *_collect_policy_messages(),
+            *_collect_chart_messages(),
+            *_collect_api_server_messages(),
+            *_collect_reviewer_messages(),
+        )
+    )
+)

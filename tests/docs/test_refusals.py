@@ -1,8 +1,8 @@
-"""Checks that every denial message has exactly one section in docs/reference/denials-explained.md, and that every quote
-there matches the code.
+"""Checks that every denial message has exactly one section in docs/reference/denials-explained.md,
+and that every excerpt in refusal_index.yaml matches the code.
 
-This does not cover the messages to reviewers about their signatures, or validation errors for our
-custom resources. Each of those names its own remedy.
+Of the validation errors for our custom resources, this covers only examples. Each of those names
+its own remedy.
 """
 
 from __future__ import annotations
@@ -12,17 +12,23 @@ import re
 
 from countersign.decision import denial
 from countersign.decision.response import AdmissionAnswer
+from tests.docs.denials import PAGE, format_message, split_sentences
+from tests.docs.markdown import escape
 from tests.docs.pages import load_page
-from tests.docs.refusals import ANSWERS, INDEX, SAID, TO_REVIEWERS, contains_quote
+from tests.docs.refusals import ANSWERS, INDEX, SAID, contains_quote
+from tests.docs.source_strings import list_literals
 
-_, *SECTIONS = re.split(
-    r"^### ", load_page("docs/reference/denials-explained.md").text, flags=re.MULTILINE
-)
-QUOTES = {
-    heading: [*re.findall(r"^> (.+)$", text, re.MULTILINE), *INDEX.get(heading, ())]
-    for heading, _, text in (section.partition("\n") for section in SECTIONS)
+_, *_PARTS = re.split(r"^### (.+)$", load_page(PAGE).text, flags=re.MULTILINE)
+SECTIONS = dict(zip(_PARTS[::2], _PARTS[1::2], strict=True))
+"""The page's text, by section heading."""
+HEADINGS = {
+    message: [
+        heading
+        for heading, quotes in INDEX.items()
+        if any(contains_quote(message, quote) for quote in quotes)
+    ]
+    for message in SAID
 }
-"""The quoted denial messages, by section heading."""
 LEAST = 20
 """The minimum number of literal characters in a quote. A shorter quote could also match
 undocumented denial messages.
@@ -42,26 +48,47 @@ def test_every_denial_function_has_an_example_message() -> None:
     }
 
 
+def test_every_branch_of_a_denial_function_has_an_example_message() -> None:
+    """One example for each function would miss the words of its other branches."""
+    warnings = (text for answers in ANSWERS.values() for each in answers for text in each.warnings)
+    shown = "\n".join((*SAID, *warnings))
+    # These only name the operation, such as "Not created".
+    labels = {*denial._NOT_DONE_LABELS.values(), *denial._NOT_DONE.values(), *denial._NOT_DONE}
+    phrases = {text for text in list_literals(denial) if " " in text.strip()} - labels
+    assert {text for text in phrases if text not in shown} == set(), (
+        "add an example to ANSWERS in tests/docs/refusals.py"
+    )
+
+
 def test_every_denial_message_has_exactly_one_docs_section() -> None:
-    found = {
-        message: [
-            name
-            for name, quotes in QUOTES.items()
-            if any(contains_quote(message, quote) for quote in quotes)
-        ]
-        for message in SAID
-    }
-    wrong = {
-        message: names
-        for message, names in found.items()
-        if len(names) != 1 and (names or message not in TO_REVIEWERS)
-    }
+    wrong = {message: names for message, names in HEADINGS.items() if len(names) != 1}
     assert wrong == {}, "add it to exactly one section of tests/docs/refusal_index.yaml"
 
 
+def test_page_and_index_have_the_same_sections() -> None:
+    assert list(SECTIONS) == list(INDEX)
+
+
+def test_every_sentence_of_a_denial_is_in_its_section() -> None:
+    """The page shortens similar messages, but a search for any one sentence must find it."""
+    assert [
+        (heading, sentence)
+        for message, headings in HEADINGS.items()
+        for heading in headings
+        for sentence in split_sentences(format_message(message))
+        if escape(sentence) not in SECTIONS[heading]
+    ] == [], "run `make generate`"
+
+
 def test_every_quoted_denial_matches_a_message_in_the_code() -> None:
-    quotes = [(name, quote) for name, quotes in QUOTES.items() for quote in quotes]
+    quotes = [(name, quote) for name, quotes in INDEX.items() for quote in quotes]
     assert [
         each for each in quotes if not any(contains_quote(message, each[1]) for message in SAID)
     ] == []
     assert [each for each in quotes if len(each[1].replace("…", "")) < LEAST] == []
+
+
+def test_page_quotes_denials_only_in_generated_blocks() -> None:
+    """A quote that is written by hand could differ from the code."""
+    by_hand = re.sub(r"(?s)<!-- [^\n]*written by.*?<!-- end of ", "", load_page(PAGE).text)
+    assert re.findall(r"^>.*", by_hand, re.MULTILINE) == []

@@ -1,0 +1,69 @@
+"""Writes the denial messages into the sections of docs/reference/denials-explained.md."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from tests.docs.markdown import escape, fill_sections
+from tests.docs.pages import make_anchor
+from tests.docs.refusals import INDEX, SAID, contains_quote
+from tests.docs.source_strings import UNKNOWN
+
+PAGE = "docs/reference/denials-explained.md"
+_MIN_SHARED_OPENING = 40
+"""How many characters two messages must begin with, for one to be shown as a form of the other."""
+
+
+def render_denials_page() -> str:
+    blocks = {}
+    for heading, quotes in INDEX.items():
+        messages = (said for quote in quotes for said in SAID if contains_quote(said, quote))
+        lines = _format_list(map(format_message, messages))
+        blocks[f"messages of {make_anchor(heading)}"] = "\n".join(f"> {line}" for line in lines)
+    return fill_sections(PAGE, blocks)
+
+
+def format_message(message: str) -> str:
+    """A policy's message may be a CEL expression, which begins with its fixed text."""
+    if message.startswith('"'):
+        return message.split('"')[1].rstrip() + f" {UNKNOWN}"
+    return message
+
+
+def split_sentences(message: str) -> list[str]:
+    """Also splits between the opening of an outage's denial and its cause."""
+    return re.split(r"(?<=\.) +|\s*\n\s*|(?<=changed nothing:) | (?=Retry; )", message)
+
+
+def _format_list(messages: Iterable[str]) -> Iterator[str]:
+    """Yields a Markdown list. Messages that begin alike are nested under the first of them."""
+    groups: list[list[list[str]]] = []
+    for sentences in map(split_sentences, messages):
+        for group in groups:
+            shared = sentences[: _count_shared(group[0], sentences)]
+            if len(" ".join(shared)) >= _MIN_SHARED_OPENING:
+                group.append(sentences)
+                break
+        else:
+            groups.append([sentences])
+    for first, *others in groups:
+        yield f"- {escape(' '.join(first))}"
+        shown = set(first)
+        for sentences in others:
+            if not shown.issuperset(sentences):
+                yield f"  - {escape(_shorten(sentences, shown))}"
+                shown.update(sentences)
+
+
+def _count_shared(one: Sequence[str], other: Sequence[str]) -> int:
+    """Returns how many sentences both begin with."""
+    differing = (index for index, (a, b) in enumerate(zip(one, other, strict=False)) if a != b)
+    return next(differing, min(len(one), len(other)))
+
+
+def _shorten(sentences: Sequence[str], shown: set[str]) -> str:
+    """Leaves out the sentences at the start and the end that are already shown."""
+    new = [index for index, sentence in enumerate(sentences) if sentence not in shown]
+    kept = " ".join(sentences[new[0] : new[-1] + 1])
+    return kept if kept.startswith(UNKNOWN) else f"{UNKNOWN} {kept}"
