@@ -38,7 +38,7 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
             outside,
             outside,
             outside,
-            unkept=self.site.history_omits_secrets,
+            history_omits_secrets=self.site.history_omits_secrets,
             profile=self.site.profile,
         )
         found = run_sync(door.evaluate_rules(request, timeout=60))

@@ -1,19 +1,18 @@
-"""Evaluates requests that give an agent the permissions of a ServiceAccount: a workload, a token,
-or a shell in a pod.
+"""Evaluates requests that lend an agent a ServiceAccount: a workload, a token, a shell in a pod.
 
 Reviewers can approve access that expires and allows no further escalation. Nobody can approve
 access that leads to Countersign's custom resources, its admission policies and webhooks, or a
 second human's identity.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 
 from countersign.agent_rules import acts
 from countersign.agent_rules.pods import has_node_access
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import ALL_AGENTS, LABEL_ACCOUNTS
-from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent, Human
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.cel import quote_string
@@ -39,34 +38,37 @@ _POD_HAS_NODE_ACCESS: Final = has_node_access(make_variable_term("pod"))
 
 def get_service_account_namespace(user: UserInfo) -> str:
     """The namespace of a ServiceAccount; "" for other users."""
-    return user.username.split(":")[2] if user.username.startswith(SERVICE_ACCOUNT_PREFIX) else ""
+    if not user.username.startswith(SERVICE_ACCOUNT_PREFIX):
+        return ""
+    return user.username.split(":")[2]
 
 
 def identify_agent_from_user(user: UserInfo, snapshot: Snapshot) -> Agent | None:
-    """Return the user as an agent, or None. In a namespace reserved for agents, even an
-    unregistered ServiceAccount is an agent.
+    """Return the user as an agent to which the agent rules apply, or None.
+
+    Unlike `ActorDirectory.identify_user`, this also counts an unregistered ServiceAccount in a
+    namespace that is reserved for agents. Such an agent has no sponsor, and its username stands in
+    for the name of an AgentIdentity.
     """
     who = snapshot.directory.identify_user(user)
     if isinstance(who, Agent):
         return who
-    home = snapshot.namespaces.get(get_service_account_namespace(user))
-    if (
-        home is None
-        or home.labels.get(LABEL_ACCOUNTS) != ALL_AGENTS
-        or home.meta.name.startswith("kube-")
-    ):
+    namespace = snapshot.namespaces.get(get_service_account_namespace(user))
+    if namespace is None or namespace.meta.name.startswith("kube-"):
         return None
-    return Agent(user.username, (user.username,), (), who.key)
+    if namespace.labels.get(LABEL_ACCOUNTS) != ALL_AGENTS:
+        return None
+    return Agent(user.username, identities=(user.username,), sponsors=(), key=who.key)
 
 
-def evaluate_workload_service_account(rule_context: RuleContext) -> Finding:
-    if closed := explain_why_access_cannot_be_approved(rule_context, "run workloads as"):
-        return f"{closed} {KEEP_ACCOUNT_HINT}"
-    if not uses_privileged_service_account(rule_context):
+def evaluate_workload_service_account(context: RuleContext) -> Finding:
+    if why := explain_why_access_cannot_be_approved(context, "run workloads as"):
+        return f"{why} {KEEP_ACCOUNT_HINT}"
+    if not uses_privileged_service_account(context):
         return None
-    return deny_workload_with_generate_name(
-        rule_context.request
-    ) or acts.build_workload_access_request(rule_context)
+    if message := deny_workload_with_generate_name(context.request):
+        return message
+    return acts.build_workload_access_request(context)
 
 
 def deny_workload_with_generate_name(request: Request) -> str:
@@ -75,119 +77,115 @@ def deny_workload_with_generate_name(request: Request) -> str:
     return ""
 
 
-def evaluate_token_request(rule_context: RuleContext) -> Finding:
-    if closed := explain_why_access_cannot_be_approved(rule_context, "get tokens of"):
-        return f"{closed} If a token is needed, ask the person you work for to run: kubectl -n {rule_context.request.namespace} create token {rule_context.account}"
-    if not uses_privileged_service_account(rule_context):
+def evaluate_token_request(context: RuleContext) -> Finding:
+    if why := explain_why_access_cannot_be_approved(context, "get tokens of"):
+        return f"{why} If a token is needed, ask the person you work for to run: kubectl -n {context.request.namespace} create token {context.account}"
+    if not uses_privileged_service_account(context):
         return None
-    if (
-        get_mapping(rule_context.request.object, "spec").get("expirationSeconds", acts.HOUR_SECONDS)
-        > acts.HOUR_SECONDS
-    ):
+    spec = get_mapping(context.request.object, "spec")
+    if spec.get("expirationSeconds", acts.HOUR_SECONDS) > acts.HOUR_SECONDS:
         return "This token requires approval, which is possible only for tokens of up to one hour. Request a shorter one (--duration=1h)."
-    return acts.build_token_access_request(rule_context)
+    return acts.build_token_access_request(context)
 
 
-def evaluate_service_account_token_secret(rule_context: RuleContext) -> Finding:
-    if closed := explain_why_access_cannot_be_approved(rule_context, "get tokens of"):
-        return f"{closed} {ASK_SPONSOR_TO_APPLY}"
-    if uses_privileged_service_account(rule_context):
-        return f"Tokens of the ServiceAccount {rule_context.account} require approval, and a token in a Secret cannot be approved because it never expires. Request a one-hour token instead."
+def evaluate_service_account_token_secret(context: RuleContext) -> Finding:
+    if why := explain_why_access_cannot_be_approved(context, "get tokens of"):
+        return f"{why} {ASK_SPONSOR_TO_APPLY}"
+    if uses_privileged_service_account(context):
+        return f"Tokens of the ServiceAccount {context.account} require approval, and a token in a Secret cannot be approved because it never expires. Request a one-hour token instead."
     return None
 
 
-def evaluate_pod_exec(rule_context: RuleContext) -> Finding:
-    if rule_context.related_object is None:
+def evaluate_pod_exec(context: RuleContext) -> Finding:
+    if context.related_object is None:
         return "There is no such pod. List the pods again to find its current name."
-    namespace = rule_context.request.namespace
-    instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {rule_context.request.name} -- sh"
-    if _POD_HAS_NODE_ACCESS.evaluate({"pod": get_mapping(rule_context.related_object, "spec")}):
+    pod = get_mapping(context.related_object, "spec")
+    namespace = context.request.namespace
+    instead = f"Read the pod's logs, or ask the person you work for to run: kubectl -n {namespace} exec -it {context.request.name} -- sh"
+    if _POD_HAS_NODE_ACCESS.evaluate({"pod": pod}):
         return f"Agents may not exec into pods that have host access, because the node holds the credentials of all its pods. {instead}"
-    if closed := explain_why_access_cannot_be_approved(rule_context, "exec into pods of"):
-        return f"{closed} {instead}"
-    if not rule_context.privileged_accounts.cross_namespace.isdisjoint({namespace, "*"}):
-        if acts.pod_uses_secrets(get_mapping(rule_context.related_object, "spec")):
+    if why := explain_why_access_cannot_be_approved(context, "exec into pods of"):
+        return f"{why} {instead}"
+    if _includes_namespace(context.privileged_accounts.cross_namespace, namespace):
+        if acts.pod_uses_secrets(pod):
             return f"Agents may not exec into pods that use Secrets, in a namespace with a ServiceAccount that {PRIVILEGED_DESCRIPTION}. {instead}"
-        return acts.build_exec_access_request(rule_context)
-    return (
-        acts.build_exec_access_request(rule_context)
-        if uses_privileged_service_account(rule_context)
-        else None
-    )
+        return acts.build_exec_access_request(context)
+    if uses_privileged_service_account(context):
+        return acts.build_exec_access_request(context)
+    return None
 
 
-def uses_privileged_service_account(rule_context: RuleContext) -> bool:
-    user = build_service_account_user(rule_context.request.namespace, rule_context.account)
-    return (
-        rule_context.privileged_accounts.is_privileged(
-            rule_context.request.namespace, rule_context.account
-        )
-        and identify_agent_from_user(user, rule_context.snapshot) is None
-    )
+def uses_privileged_service_account(context: RuleContext) -> bool:
+    """An agent's ServiceAccount never counts, since its own requests are subject to these rules."""
+    if not context.privileged_accounts.is_privileged(context.request.namespace, context.account):
+        return False
+    return _identify_used_account_as_agent(context) is None
 
 
-def explain_why_access_cannot_be_approved(rule_context: RuleContext, action: str) -> str:
-    """Return why nobody can approve this use of the ServiceAccount, or "" if it can be approved or
-    needs no approval.
+def explain_why_access_cannot_be_approved(context: RuleContext, action: str) -> str:
+    """Return why nobody can approve this use of the ServiceAccount.
+
+    Returns "" if it can be approved, or needs no approval.
     """
-    namespace = rule_context.request.namespace
-    other = identify_agent_from_user(
-        build_service_account_user(namespace, rule_context.account), rule_context.snapshot
-    )
-    if other is not None and not (
-        isinstance(rule_context.who, Agent)
-        and set(rule_context.who.identities) <= set(other.identities)
-    ):
+    other = _identify_used_account_as_agent(context)
+    if other is not None and not _has_all_identities_of(other, context.who):
         return f"Agents may not {action} another agent, because a sponsor could then approve their own agent's changes. A sponsor is a person who runs an agent."
-    if not uses_privileged_service_account(rule_context):
+    if not uses_privileged_service_account(context):
         return ""
-    further = {
-        *rule_context.privileged_accounts.unapprovable_namespaces,
-        *(
-            place
-            for place, _ in list_agent_service_accounts(rule_context.snapshot.identities.values())
-        ),
-    }
-    return (
-        ""
-        if further.isdisjoint({namespace, "*"})
-        else f"Agents may not {action} the ServiceAccount {rule_context.account}, which {PRIVILEGED_DESCRIPTION}."
-    )
+    # In these namespaces, a privileged ServiceAccount leads to more than the approved access.
+    unapprovable = set(context.privileged_accounts.unapprovable_namespaces)
+    agent_accounts = list_agent_service_accounts(context.snapshot.identities.values())
+    unapprovable.update(namespace for namespace, _ in agent_accounts)
+    if _includes_namespace(unapprovable, context.request.namespace):
+        return f"Agents may not {action} the ServiceAccount {context.account}, which {PRIVILEGED_DESCRIPTION}."
+    return ""
+
+
+def _identify_used_account_as_agent(context: RuleContext) -> Agent | None:
+    user = build_service_account_user(context.request.namespace, context.account)
+    return identify_agent_from_user(user, context.snapshot)
+
+
+def _has_all_identities_of(other: Agent, who: Agent | Human) -> bool:
+    """If so, the requester's sponsors cannot approve the other agent's changes either."""
+    return isinstance(who, Agent) and set(who.identities) <= set(other.identities)
+
+
+def _includes_namespace(namespaces: Collection[str], namespace: str) -> bool:
+    return namespace in namespaces or "*" in namespaces
 
 
 def build_privileged_account_cel_filter(
-    account_name_cel: CelTerm, *, check_authorizer: bool = False
+    account: CelTerm, *, check_authorizer: bool = False
 ) -> Callable[[RuleFilterInputs], str]:
-    """Return a builder of CEL that checks whether the ServiceAccount is privileged or an agent's,
-    and is not the requester's own.
+    """Return a rule's `narrow`, which builds a CEL prefilter for the ServiceAccount's name.
+
+    The filter is true if the ServiceAccount is privileged or an agent's, and is not the requester's
+    own.
 
     With `check_authorizer`, the CEL also asks the API server's authorizer about the two most common
     permissions, since the ServiceAccount may have gained them meanwhile. An expression's cost limit
     allows two such checks (k8s.io/apiserver pkg/apis/cel/config.go).
     """
 
-    def render_filter_cel(filter_inputs: RuleFilterInputs) -> str:
-        home = NAMESPACE.cel
-        ways = [
-            filter_inputs.render_namespaced_name_match_cel(
-                {*filter_inputs.privileged_accounts.accounts, *filter_inputs.agents}
-                - BUILT_IN_ACCOUNTS,
-                "name",
-            )
-        ]
+    def render_filter_cel(inputs: RuleFilterInputs) -> str:
+        # In these expressions, the CEL variable `name` is the ServiceAccount's name.
+        namespace = NAMESPACE.cel
+        listed = {*inputs.privileged_accounts.accounts, *inputs.agents} - BUILT_IN_ACCOUNTS
+        is_listed = inputs.render_namespaced_name_match_cel(listed, "name")
         # Matching the suffix `-controller` keeps the CEL expression shorter than listing every
         # ServiceAccount name. The webhook then checks which of the matching accounts are really
         # built-in controllers.
         others = {name for _, name in BUILT_IN_ACCOUNTS if not name.endswith("-controller")}
-        ways.append(
-            f'{home} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {filter_inputs.render_in_list_cel(others, "name")})'
-        )
+        is_built_in = f'{namespace} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {inputs.render_in_list_cel(others, "name")})'
+        conditions = [is_listed, is_built_in]
         if check_authorizer:
-            may = f'authorizer.serviceAccount({home}, name).group("").resource(what).namespace({home}).check("delete")'
-            ways.append(
-                f'["persistentvolumeclaims", "namespaces"].exists(what, [{may}].exists(it, it.allowed() || it.errored()))'
-            )
-        is_other = f'{USERNAME} != {quote_string(SERVICE_ACCOUNT_PREFIX)} + {home} + ":" + name'
-        return f'[{account_name_cel.cel}].exists(name, name != "" && {is_other} && ({" || ".join(ways)}))'
+            check = f'authorizer.serviceAccount({namespace}, name).group("").resource(what).namespace({namespace}).check("delete")'
+            may_delete = f'["persistentvolumeclaims", "namespaces"].exists(what, [{check}].exists(it, it.allowed() || it.errored()))'
+            conditions.append(may_delete)
+        is_other = (
+            f'{USERNAME} != {quote_string(SERVICE_ACCOUNT_PREFIX)} + {namespace} + ":" + name'
+        )
+        return f'[{account.cel}].exists(name, name != "" && {is_other} && ({" || ".join(conditions)}))'
 
     return render_filter_cel

@@ -22,9 +22,7 @@ from countersign.rbac.privileged_accounts import NamespacedName, PrivilegedAccou
 
 @dataclass(frozen=True, slots=True)
 class RuleContext:
-    """An admission request, and the data that the webhook has read in order to evaluate a rule
-    against it.
-    """
+    """An admission request, and the data that the webhook has read to evaluate a rule on it."""
 
     request: Request
     who: Agent | Human
@@ -55,8 +53,10 @@ class RuleLookup(Enum):
 
 
 Finding: TypeAlias = AccessRequest | Deletion | str | None
-"""The result of a rule: a change that reviewers can approve, a denial message if nobody can
-approve it, or None if the rule allows the request.
+"""The result of a rule.
+
+It is a change that reviewers can approve, a denial message if nobody can approve the request, or
+None if the rule allows it.
 """
 
 
@@ -80,30 +80,36 @@ class RuleFilterInputs:
     data_owners: ObservedOwners = field(default_factory=ObservedOwners)
 
     def render_in_list_cel(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
-        """Return CEL that checks whether `text` is one of the names. `*` matches everything."""
+        """Return CEL that checks whether the expression `text` is one of the names.
+
+        It is always true if `*` is among them, or if their list would be too long.
+        """
         listed = quote_string_list(sorted(names))
-        return TRUE if "*" in names or len(listed) > self.max_list_length else f"{text} in {listed}"
+        if "*" in names or len(listed) > self.max_list_length:
+            return TRUE
+        return f"{text} in {listed}"
 
     def render_namespaced_name_match_cel(
         self, names: Collection[NamespacedName], name_cel: str
     ) -> str:
-        """Return CEL that checks whether a ServiceAccount or Role in the request's namespace is one
-        of the names.
+        """Return CEL that checks whether `name_cel`, in the request's namespace, is in `names`.
+
+        The name `*` stands for all objects in its namespace.
         """
-        single = {(place, each) for place, each in names if each != "*"}
-        found = self.render_in_list_cel(
-            {"/".join(each) for each in single}, f'{NAMESPACE.cel} + "/" + {name_cel}'
-        )
-        if found == TRUE:
-            found = self.render_in_list_cel({each for _, each in single}, name_cel)
-        return f"({self.render_in_list_cel({place for place, each in names if each == '*'})} || {found})"
+        whole_namespaces = {namespace for namespace, name in names if name == "*"}
+        singles = {(namespace, name) for namespace, name in names if name != "*"}
+        qualified_cel = f'{NAMESPACE.cel} + "/" + {name_cel}'
+        is_single = self.render_in_list_cel({"/".join(each) for each in singles}, qualified_cel)
+        if is_single == TRUE:  # That list is too long, so try the names without their namespaces.
+            is_single = self.render_in_list_cel({name for _, name in singles}, name_cel)
+        return f"({self.render_in_list_cel(whole_namespaces)} || {is_single})"
 
 
 @dataclass(frozen=True, slots=True)
 class AgentRule:
     """One agent rule. It applies to a request if `on` and `when` match.
 
-    The request is then denied with `denial_message`, unless the rule has a `evaluator` function, which
+    The request is then denied with `denial_message`, unless the rule has an `evaluator`, which
     decides instead.
     """
 
@@ -116,6 +122,7 @@ class AgentRule:
     narrow: Callable[[RuleFilterInputs], str] | None = None
     """Builds a CEL prefilter that must be true for every request that `evaluator` would not allow."""
     reads: Callable[[Request], Target] | None = None
+    """Names an object that the webhook must read for this rule, such as the pod of an `exec`."""
     account: CelTerm | None = None
     """The ServiceAccount whose permissions the agent would gain.
 
@@ -131,49 +138,45 @@ class AgentRule:
 
     Such a rule also applies to people who need approval.
     """
-
     only_unrecorded_secrets: bool = False
     """Whether the rule only applies while the history does not record the contents of Secrets."""
     lookup: RuleLookup | None = None
 
-    def evaluate_request(self, rule_context: RuleContext) -> Finding:
-        """Evaluate a request that matches this rule. Return a denial message, an access to approve,
-        or None to allow it.
-        """
+    def evaluate_request(self, context: RuleContext) -> Finding:
+        """Evaluate a request that matches this rule."""
         if self.evaluator is None:
             return self.denial_message
-        if self.account and not rule_context.account:
+        if self.account and not context.account:
             return None
         if self.cloud and not find_environments_with_cloud_account(
-            rule_context.request.namespace, rule_context.snapshot, rule_context.account
+            context.request.namespace, context.snapshot, context.account
         ):
             return None
-        return self.evaluator(rule_context)
+        return self.evaluator(context)
 
     def matches_request(self, request: Request) -> bool:
-        part = f"/{request.subresource}" if request.subresource else ""
-        names = {request.resource + part, "*" + part}
-        is_named = any(
-            request.operation in rule.operations
-            and rule.group in ("*", request.group)
-            and not names.isdisjoint(rule.resources)
-            for rule in self.on
+        suffix = f"/{request.subresource}" if request.subresource else ""
+        resources = {request.resource + suffix, "*" + suffix}
+        is_listed = any(
+            request.operation in each.operations
+            and each.group in ("*", request.group)
+            and not resources.isdisjoint(each.resources)
+            for each in self.on
         )
-        return is_named and bool(self.when.evaluate(build_cel_variables_for_request(request)))
+        return is_listed and bool(self.when.evaluate(build_cel_variables_for_request(request)))
 
 
 def build_cel_variables_for_request(
     request: Request, related_object: JsonObject | None = None
 ) -> Json:
     """Return the request as the variables against which a `CelTerm` is evaluated."""
-    asked = {
-        "name": request.name,
-        "namespace": request.namespace,
-        "resource": {"group": request.group, "resource": request.resource},
-    }
     return {
         "object": request.object,
         "oldObject": request.old_object,
-        "request": asked,
+        "request": {
+            "name": request.name,
+            "namespace": request.namespace,
+            "resource": {"group": request.group, "resource": request.resource},
+        },
         "read": related_object,
     }

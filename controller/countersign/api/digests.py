@@ -31,47 +31,50 @@ def hash_canonical_json(value: Any) -> str:
 def compute_deletion_digest(old_object: JsonObject, *, generation: bool = False) -> str:
     """Return the digest for a deletion, which covers spec, finalizers and ownerReferences.
 
-    So a cascading deletion that is added later invalidates the approval.
+    So a cascading deletion that is added later invalidates the approval. With `generation`, it
+    covers `metadata.generation` too, so that changing the spec and changing it back does as well.
     """
     metadata = get_mapping(old_object, "metadata")
-    bound: dict[str, Any] = {
+    covered: dict[str, Any] = {
         "spec": old_object.get("spec"),
         "finalizers": metadata.get("finalizers"),
         "ownerReferences": metadata.get("ownerReferences"),
     }
     if generation:
-        bound["generation"] = metadata.get("generation")
-    return f"sha256:{hash_canonical_json(bound)}"
+        covered["generation"] = metadata.get("generation")
+    return f"sha256:{hash_canonical_json(covered)}"
 
 
-def compute_write_digest(new_object: JsonObject, *, generation: bool = False) -> str:
-    """Return the digest for a create or update. It covers everything except status, server-set
-    metadata, and Countersign's own labels and annotations.
+def compute_write_digest(obj: JsonObject, *, generation: bool = False) -> str:
+    """Return the digest of an object before or after a create or update.
+
+    It covers everything except the status, the metadata that the API server sets, and Countersign's
+    own labels and annotations. With `generation`, it covers `metadata.generation` too.
     """
     metadata = {
         key: value
-        for key, value in get_mapping(new_object, "metadata").items()
+        for key, value in get_mapping(obj, "metadata").items()
         if key not in _SERVER_SET_METADATA
     }
-    for metadata_key in ("labels", "annotations"):
+    for member in ("labels", "annotations"):
         remaining = {
             key: value
-            for key, value in get_mapping(metadata, metadata_key).items()
-            if not _has_countersign_prefix(key)
+            for key, value in get_mapping(metadata, member).items()
+            if not has_countersign_prefix(key)
         }
-        metadata.pop(metadata_key, None)
+        metadata.pop(member, None)
         if remaining:
-            metadata[metadata_key] = remaining
-    bound = {
-        key: value for key, value in new_object.items() if key not in ("status", "metadata")
-    } | {"metadata": metadata}
-    if _has_countersign_prefix(get_string(new_object, "apiVersion")):
-        bound["apiVersion"] = SIGNED_API_VERSION
+            metadata[member] = remaining
+    covered = {key: value for key, value in obj.items() if key not in ("status", "metadata")}
+    covered["metadata"] = metadata
+    # An approval stays valid if our resources are later served in another version.
+    if has_countersign_prefix(get_string(obj, "apiVersion")):
+        covered["apiVersion"] = SIGNED_API_VERSION
     if generation:
-        bound["generation"] = get_mapping(new_object, "metadata").get("generation")
-    return f"sha256:{hash_canonical_json(bound)}"
+        covered["generation"] = get_mapping(obj, "metadata").get("generation")
+    return f"sha256:{hash_canonical_json(covered)}"
 
 
-def _has_countersign_prefix(key: str) -> bool:
+def has_countersign_prefix(key: str) -> bool:
     """Whether a label key, annotation key or apiVersion belongs to Countersign's API group."""
     return key.partition("/")[0] == GROUP

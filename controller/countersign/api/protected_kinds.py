@@ -11,7 +11,7 @@ from typing import Final
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import GROUP
-from countersign.api.types import GroupResource, Losses, Target
+from countersign.api.types import UNKNOWN_LOSSES, GroupResource, Losses, Target
 
 NAMESPACES: Final = GroupResource("", "namespaces")
 PVCS: Final = GroupResource("", "persistentvolumeclaims")
@@ -26,7 +26,6 @@ AUTOSCALERS: Final = (
 IDENTITIES: Final = GroupResource(GROUP, "agentidentities")
 REVIEWERS: Final = GroupResource(GROUP, "reviewers")
 ENVIRONMENTS: Final = GroupResource(GROUP, "protectedenvironments")
-_NOT_COUNTED: Final = Losses()
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +39,8 @@ class ProtectedKind:
     Never change it, since webhook replicas find change requests by name.
     """
     namespaced: bool = False
-    losses: Losses | None = _NOT_COUNTED
-    """The data that is permanently lost with one object. By default it is unknown, and is never
-    counted. None means that the PVCs deleted with the object must be counted.
-    """
+    losses: Losses | None = UNKNOWN_LOSSES
+    """The losses of every deletion of this kind. None if they must be counted for each object."""
     namespace_field_path: tuple[str, ...] = ()
     """For a cluster-scoped kind, the path of the field that names the object's namespace.
 
@@ -117,9 +114,7 @@ _CONFIG_KINDS: Final = (
     ProtectedKind(REVIEWERS, "reviewer", name_in_request="reviewer"),
     ProtectedKind(ENVIRONMENTS, "environment", name_in_request="protectedenvironment"),
 )
-"""Countersign's configuration kinds. Changes that weaken protection require approval
-(decision/config_changes.py).
-"""
+"""Countersign's configuration. decision/config_changes.py says which changes require approval."""
 
 KINDS: Final[Mapping[GroupResource, ProtectedKind]] = {
     row.resource: row for row in (*DELETIONS, *_THIRD_PARTY_KINDS, *_CONFIG_KINDS)
@@ -130,6 +125,8 @@ DATA_KINDS: Final = frozenset(
 """Kinds that hold or own data."""
 
 RUNNING_KINDS: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
+"""Workloads, and the Services, Ingresses and routes that expose them."""
+
 FOLLOWED_KINDS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in BUILT_IN_GROUPS)
 """Kinds whose owners are protected like the objects themselves (cache/workload_owners.py)."""
 

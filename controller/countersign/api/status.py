@@ -1,4 +1,4 @@
-"""Typed access to the status of our resources. Each function takes or returns the `status` object.
+"""Typed access to the `status` object of our custom resources.
 
 Some facts are stored twice: as fields, and as a sentence that released plugins parse
 (api/sentences.py). A reader uses the fields if they agree with the sentence. They are absent if an
@@ -27,13 +27,13 @@ _IMPACT_FIELDS: Final = ("impact", "losses", "lossDetails", "kept", "retention")
 
 
 def read_conditions(status: JsonObject) -> dict[str, StatusCondition]:
-    """By type."""
+    """The conditions, by their type."""
     return {
         get_string(each, "type"): StatusCondition(
-            *(
-                get_string(each, key)
-                for key in ("status", "reason", "message", "lastTransitionTime")
-            )
+            status=get_string(each, "status"),
+            reason=get_string(each, "reason"),
+            message=get_string(each, "message"),
+            since=get_string(each, "lastTransitionTime"),
         )
         for each in get_list(status, "conditions")
     }
@@ -54,10 +54,13 @@ class RequestProgress(NamedTuple):
 
 
 def read_change_request_progress(status: JsonObject) -> RequestProgress:
-    outcome = get_string(status, "outcome")
-    is_default = outcome == Outcome.PENDING and "message" not in status
+    stored = get_string(status, "outcome")
+    is_default = stored == Outcome.PENDING and "message" not in status
+    outcome = None
+    if stored in tuple(Outcome) and not is_default:
+        outcome = Outcome(stored)
     return RequestProgress(
-        Outcome(outcome) if outcome in tuple(Outcome) and not is_default else None,
+        outcome,
         has_losses="losses" in status,
         has_retention="kept" in status,
         has_review="review" in status,
@@ -102,7 +105,7 @@ def build_retention_status_fields(retention: Retention) -> Json:
 
 
 def read_retention_from_status(status: JsonObject) -> Retention:
-    sentence, fields = get_string(status, "kept"), get_mapping(status, "retention")
+    fields = get_mapping(status, "retention")
     retention = Retention(
         span=get_string(fields, "duration"),
         until=_parse_day(get_string(fields, "until")),
@@ -114,10 +117,10 @@ def read_retention_from_status(status: JsonObject) -> Retention:
         restored_at=get_string(fields, "restoredAt"),
         released_at=get_string(fields, "releasedAt"),
     )
-    is_current = _matches_stored_sentence(
-        sentences.render_data_retention_message(retention), sentence
-    )
-    return retention if is_current else sentences.parse_data_retention_message(sentence)
+    sentence = get_string(status, "kept")
+    if _matches_stored_sentence(sentences.render_data_retention_message(retention), sentence):
+        return retention
+    return sentences.parse_data_retention_message(sentence)
 
 
 def build_loss_status_fields(losses: LossList) -> Json:
@@ -180,7 +183,7 @@ def build_bypass_status_fields(bypasses: list[ReportedBypass]) -> Json:
 
 
 def read_bypasses_from_status(status: JsonObject) -> list[ReportedBypass]:
-    """The most severe comes first."""
+    """The bypasses in the status of an AgentIdentity, the most severe first."""
     lines = list(map(str, get_list(status, "bypasses")))
     bypasses = [
         ReportedBypass(
@@ -193,8 +196,9 @@ def read_bypasses_from_status(status: JsonObject) -> list[ReportedBypass]:
         )
         for each in get_list(status, "bypassDetails")
     ]
-    is_current = build_bypass_status_fields(bypasses)["bypasses"] == lines
-    return bypasses if is_current else list(map(sentences.parse_agent_bypass_message, lines))
+    if build_bypass_status_fields(bypasses)["bypasses"] == lines:
+        return bypasses
+    return [sentences.parse_agent_bypass_message(line) for line in lines]
 
 
 def _matches_stored_sentence(rendered: str, stored: str) -> bool:

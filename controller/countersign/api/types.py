@@ -1,6 +1,6 @@
-"""Core types for Countersign's five custom resources (docs/reference/decision-rules.md).
+"""The types with which the decision core sees our custom resources, and namespaces.
 
-api/v1alpha1 parses JSON into them.
+api/v1alpha1 parses JSON into them. docs/reference/decision-rules.md says how they are used.
 """
 
 from collections.abc import Mapping
@@ -48,9 +48,7 @@ class RetainVolumes(StrEnum):
 
 
 class Profile(StrEnum):
-    """The security profile that a team chooses. `HARDENED` denies agents more requests than
-    `STANDARD` (docs/security/hardened-profile.md).
-    """
+    """`HARDENED` denies agents more than `STANDARD` (docs/security/hardened-profile.md)."""
 
     STANDARD = "standard"
     HARDENED = "hardened"
@@ -90,9 +88,7 @@ class Subject:
 
     kind: SubjectKind
     name: str
-    """For a ServiceAccount, * matches all in the namespace. For a User, a glob with * and ?. For a
-    Group, the exact name.
-    """
+    """A ServiceAccount's name or `*`, a glob with `*` and `?` for a User, or a Group's name."""
     namespace: str = ""
     groups: tuple[str, ...] = ()
     """The requester must be a member of all these groups."""
@@ -140,12 +136,9 @@ class Reviewer:
     teams: tuple[str, ...] = ()
     keys: tuple[ReviewerKey, ...] = ()
     confirming_keys: tuple[ReviewerKey, ...] = ()
-    """Keys with which this person confirms their own requests. They cannot approve anybody else's.
-    """
+    """Keys with which this person confirms their own requests. They approve nobody else's."""
     known_as: frozenset[str] = field(init=False, repr=False, compare=False)
-    """The case-folded usernames (usernames.py), used to decide whether this person is excluded from
-    approving.
-    """
+    """The casefolded usernames (usernames.py), which show whether this person may not approve."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "known_as", frozenset(map(casefold_username, self.usernames)))
@@ -207,14 +200,16 @@ class ApprovalRules:
 
 @dataclass(frozen=True, slots=True)
 class Lockdown:
-    """A lockdown after somebody tampered with an admission policy or the webhook configuration.
-    Agents are denied all protected changes.
+    """The state after somebody tampered with an admission policy or the webhook configuration.
+
+    Agents are then denied every change that an environment in Enforce mode protects.
     """
 
     incident: str
     """The incident ID, which people must name to lift the lockdown."""
     since: datetime
     guard: str
+    """The admission policy or webhook configuration that was tampered with."""
     what: str
     """A sentence that describes the tampering."""
 
@@ -242,7 +237,9 @@ class ProtectedEnvironment:
     exclude: tuple[str, ...] = ()
     """Namespaces that are left out, although the selector matches them."""
     exceptions: tuple[Subject, ...] = ()
+    """The people and machines in `spec.except`, who need no approval."""
     own_work: timedelta | None = None
+    """How long a requester may delete what they created without approval. None for never."""
     protect: Protect = Protect.EVERYTHING
     mode: Mode = Mode.ENFORCE
     approvals: ApprovalRules = ApprovalRules()
@@ -250,8 +247,9 @@ class ProtectedEnvironment:
     resources: tuple[GroupResource, ...] = ()
     """Kinds that the environment protects in addition to the built-in ones."""
     lockdown_lifted: str = ""
-    """The ID of the incident whose lockdown is lifted. Only the `default` environment has this
-    field, `lockdown` and `glass`.
+    """The ID of the incident whose lockdown is lifted.
+
+    Only the environment `default` has this field, `lockdown` and `glass`.
     """
     lockdown: Lockdown | None = None
     """From the status, which only the operator writes."""
@@ -298,9 +296,7 @@ class Target:
 
     @property
     def is_service_account_access(self) -> bool:
-        """Whether the target is the use of a ServiceAccount, such as `pods/exec`, rather than a
-        stored object.
-        """
+        """Whether it is the use of a ServiceAccount, as by `pods/exec`, and no stored object."""
         return "/" in self.resource
 
     @property
@@ -310,9 +306,12 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Change:
+    """What a protected change does to its target: `spec.change` of a ChangeRequest."""
+
     old: str = ""
-    """A digest, `sha256:<hex>`, or empty. The same holds for `new`."""
+    """The digest of the object before the change, `sha256:<hex>`. Empty for a creation."""
     new: str = ""
+    """The digest of what is written. A deletion has one only if a label or annotation causes it."""
     lines: tuple[str, ...] = ()
     """The human-readable description of the change."""
     replicas: int | None = None
@@ -332,19 +331,24 @@ class OwnedWorkload:
 
 @dataclass(frozen=True, slots=True)
 class Losses:
-    """What a deletion destroys that cannot be rebuilt. A count is None if it is not counted for
-    this kind of target.
+    """What a deletion destroys that cannot be rebuilt.
+
+    A count is None if it cannot be known, or does not apply to this kind of change. Where a whole
+    `Losses` is None, the webhook has not counted yet.
+
+    A change request stores only the two counts, so the other fields do not take part in `==`.
     """
 
     volumes: int | None = None
     load_balancers: int | None = None
-    claims: tuple[str, ...] = field(default=(), compare=False)
+    pvcs: tuple[str, ...] = field(default=(), compare=False)
     """The names of the PVCs that would be deleted with their owner."""
     namespaces: tuple[str, ...] = field(default=(), compare=False)
     """The namespaces of those PVCs."""
     creators: frozenset[str] | None = field(default=None, compare=False)
-    """The creators of the objects that would be lost; "" stands for an unknown creator. None if
-    they were not looked up.
+    """The creators of the objects that would be lost, or None if they were not looked up.
+
+    "" stands for an unknown creator.
     """
     data_creators: frozenset[str] | None = field(default=None, compare=False)
     """The creators of those objects in a namespace that always own data, such as Kafka topics."""
@@ -356,18 +360,20 @@ class Losses:
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each creator, with the name of one object that they created."""
     workloads: tuple[OwnedWorkload, ...] = field(default=(), compare=False)
-    """What a target of an unprotected kind owns that runs."""
+    """The workloads that the target owns. They are looked up only if its kind is not protected."""
 
-    def exceed_approved_losses(self, approved_losses: "Losses") -> bool:
-        """Whether more would be lost than the reviewers approved.
+    def exceed(self, approved: "Losses") -> bool:
+        """Whether more would be lost than the reviewers approved."""
+        if (self.volumes or 0) > (approved.volumes or 0):
+            return True
+        # Older change requests for a Service did not count its load balancer.
+        if approved.load_balancers is None:
+            return False
+        return (self.load_balancers or 0) > approved.load_balancers
 
-        Older change requests for a Service did not count its load balancer.
-        """
-        balancers = (
-            approved_losses.load_balancers is not None
-            and (self.load_balancers or 0) > approved_losses.load_balancers
-        )
-        return (self.volumes or 0) > (approved_losses.volumes or 0) or balancers
+
+UNKNOWN_LOSSES: Final = Losses()
+"""The losses of a change for which nothing can be counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -394,28 +400,23 @@ class ChangeRequest:
     round: int
     expires_at: datetime
     statement: str | None = ""
-    """May be None to save memory, since the statement can be rendered from the other fields
-    (signatures/statement.py).
-    """
+    """The stored statement. The cache sets it to None if the other fields give the same text."""
     executed: bool = False
     """Whether the status says `Executed`. This can only end a round, and never allows a request."""
     undone: bool = False
     """Whether the status says that people have undone the change. That ends the round."""
     expiry_reason: str = ""
-    """If the outcome is `Expired`, the reason that the status gives. `expired_at` is the time of
-    that transition.
-    """
+    """If the outcome is `Expired`: the reason that the status gives, since `expired_at`."""
     expired_at: datetime | None = None
     withdrawn_by: str = ""
     verified_rejection: str = ""
     """The digest of the rejection that the webhook has verified, if any."""
     sponsor_usernames: tuple[str, ...] = field(default=(), compare=False)
-    """The usernames of the sponsors, who may withdraw the request. Only admission policies read
-    them.
-    """
+    """The sponsors' usernames, so that admission policies can let them withdraw the request."""
 
     @property
     def is_scale_to_zero(self) -> bool:
+        """No other change of a workload has a change request with the operation UPDATE."""
         return self.operation == "UPDATE" and self.target.group == "apps"
 
     @property
@@ -433,6 +434,7 @@ class Approval:
     comment: str
     signature: str
     statements: tuple[str, ...] = ()
+    """If one signature covers several change requests: the lines of the signed list."""
     counted: bool = False
     """Whether the status says that the operator has counted it. Only a rejection relies on that."""
 
@@ -441,15 +443,14 @@ class Approval:
 class Namespace:
     """The parts of a Namespace that decisions need.
 
-    The cache holds only the labels that environments select by, and Countersign's own annotations,
-    since the others can add up to megabytes.
+    The cache holds only the labels and annotations that decisions read, since the others can add
+    up to megabytes.
     """
 
     meta: Meta
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     digest: str
-    """The digest that an approval to delete this namespace covers (docs/reference/signature-format.md, Digests).
-    """
+    """The digest that an approval to delete this namespace covers (api/digests.py)."""
     owners: frozenset[str] = frozenset()
     """The UIDs in the namespace's ownerReferences."""

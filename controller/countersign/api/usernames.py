@@ -11,7 +11,8 @@ import unicodedata
 
 
 def casefold_username(username: str) -> str:
-    """Return the same string for all case and Unicode variants of a username (canonical caseless
-    matching, Unicode D145).
+    """Return the same string for all case and Unicode variants of a username.
+
+    This is Unicode's canonical caseless matching (definition D145).
     """
     return unicodedata.normalize("NFC", unicodedata.normalize("NFD", username).casefold())

@@ -95,7 +95,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         adapters.live,
         LivePrivilegedAccounts(rbac, AccessReviewClient(api)),
         clock,
-        unkept=not settings.history_secrets,
+        history_omits_secrets=not settings.history_secrets,
         extra_triggers=settings.deletion_triggers,
         namespace=settings.namespace,
         profile=settings.profile,

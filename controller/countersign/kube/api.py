@@ -1,5 +1,4 @@
-"""Protocols for the Kubernetes API and the clock, the API's errors, and helpers that parse list
-responses.
+"""Protocols for the Kubernetes API and the clock, the API's errors, and parsers for its lists.
 
 The real and the fake implementations pass the same contract tests.
 """
@@ -58,10 +57,10 @@ class ListPage(NamedTuple):
 
 
 class Api(Protocol):
-    """The Kubernetes API, with objects as plain JSON. `path` begins with /api or /apis, and
-    `timeout` is in seconds.
+    """The Kubernetes API, with objects as plain JSON.
 
-    Methods raise ApiError or its subclasses.
+    `path` begins with /api or /apis, and `timeout` is in seconds. Methods raise ApiError or its
+    subclasses.
     """
 
     async def get(
@@ -111,10 +110,10 @@ class Api(Protocol):
     def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"
     ) -> AsyncGenerator[JsonObject, None]:
-        """Yield watch events ({"type", "object"}), including bookmarks, until the server ends the
-        watch after `seconds`.
+        """Yield watch events until the server ends the watch after `seconds`.
 
-        Raises GoneError when the watch must start over.
+        An event has the keys "type" and "object", and may be a bookmark. Raises GoneError
+        when the watch must start over.
         """
 
 
@@ -135,11 +134,10 @@ def parse_list_page(page: JsonObject) -> tuple[Sequence[JsonObject], str]:
 
     Raises MalformedObjectError.
     """
-    if not get_string(page, "kind").endswith("List") or not get_string(
-        page, "metadata", "resourceVersion"
-    ):
+    kind = get_string(page, "kind")
+    if not kind.endswith("List") or not get_string(page, "metadata", "resourceVersion"):
         raise MalformedObjectError(
-            f"the API server answered with no list ({get_string(page, 'kind') or 'no kind'}); is there a proxy in between?"
+            f"the API server answered with no list ({kind or 'no kind'}); is there a proxy in between?"
         )
     continue_token = get_mapping(page, "metadata").get("continue") or ""
     if not isinstance(continue_token, str):

@@ -1,6 +1,7 @@
 """Reads JSON objects from the API server, and writes them back exactly.
 
-Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received (docs/reference/signature-format.md).
+Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received
+(docs/reference/signature-format.md).
 """
 
 import json
@@ -10,8 +11,10 @@ from json.encoder import encode_basestring_ascii
 from typing import Any, Final, Self, TypeAlias
 
 Json: TypeAlias = dict[str, Any]
+"""A JSON object that we build, and may change."""
 
 JsonObject: TypeAlias = Mapping[str, Any]
+"""A JSON object that we only read."""
 
 _EMPTY: Final[JsonObject] = {}
 _MAX_API_DEPTH: Final = 200
@@ -56,6 +59,7 @@ def parse_api_json(raw: bytes | bytearray | str) -> Any:
 
 
 def _cut_deep_values(text: str) -> str:
+    """The JSON text with `null` for each object or list at the depth `_MAX_API_DEPTH`."""
     parts = []
     start = 0
     depth = 0
@@ -82,19 +86,16 @@ def render_canonical_json(value: Any) -> str:
     if kind is str:
         return encode_basestring_ascii(value)
     if kind is dict or isinstance(value, Mapping):
-        return (
-            "{"
-            + ",".join(
-                [
-                    f"{encode_basestring_ascii(key)}:{render_canonical_json(value[key])}"
-                    for key in sorted(value)
-                ]
-            )
-            + "}"
-        )
+        members = [
+            f"{encode_basestring_ascii(key)}:{render_canonical_json(value[key])}"
+            for key in sorted(value)
+        ]
+        return "{" + ",".join(members) + "}"
     if kind is list or (isinstance(value, Sequence) and not isinstance(value, str)):
         return "[" + ",".join([render_canonical_json(item) for item in value]) + "]"
-    return value.text if isinstance(value, ExactNumber) else json.dumps(value)
+    if isinstance(value, ExactNumber):
+        return value.text
+    return json.dumps(value)
 
 
 def get_mapping(tree: Any, *path: str) -> JsonObject:

@@ -22,8 +22,9 @@ _WHOLE: Final = re.compile(PATTERN.removesuffix("$") + r"\Z", re.ASCII)
 
 
 def parse_time(text: str) -> datetime:
-    """Parse a time such as `2026-11-22T21:00:00Z`. Raises ValueError with a message for the user
-    for any other format, or a date that does not exist.
+    """Parse a time such as `2026-11-22T21:00:00Z`.
+
+    Raises ValueError with a message for the user for any other format, or an impossible date.
     """
     if not _WHOLE.match(text):
         raise ValueError(f"{text!r} is not a time in UTC; write it like 2026-11-22T21:00:00Z")
@@ -42,9 +43,7 @@ def parse_optional_time(text: str) -> datetime | None:
 
 
 def render_time(time: datetime) -> str:
-    """Write a time in RFC 3339, dropping fractions of a second. Raises ValueError for a time
-    without a time zone.
-    """
+    """Write a time in RFC 3339, in whole seconds. Raises ValueError if it has no time zone."""
     if time.tzinfo is None:
         raise ValueError("the time has no time zone; use UTC")
     return time.astimezone(UTC).replace(microsecond=0, tzinfo=None).isoformat() + "Z"
@@ -56,7 +55,7 @@ def render_time_microseconds(moment: datetime) -> str:
 
 
 def format_time(time: datetime) -> str:
-    """With seconds, so that no deadline needs rounding."""
+    """Write a time for people. It has seconds, so that no deadline needs rounding."""
     return render_time(time).replace("T", " ").replace("Z", " UTC")
 
 

@@ -1,7 +1,7 @@
 """The act's digest, the names of its change requests, and the statement that a reviewer signs.
 
-docs/reference/signature-format.md specifies them. Existing signatures cannot be migrated, so never change what
-this module computes for a given input.
+docs/reference/signature-format.md specifies them. Existing signatures cannot be migrated, so never
+change what this module computes for a given input.
 """
 
 import hashlib

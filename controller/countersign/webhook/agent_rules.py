@@ -1,20 +1,16 @@
-"""Evaluates the agent rules (agent_rules/table.py), and reads the cluster data that each needs."""
+"""Answers a request that matches agent rules (agent_rules/table.py).
+
+Each matching rule allows the request, denies it, or turns it into a protected change that reviewers
+can approve. One denial is enough. webhook/rule_lookups.py reads what each rule needs.
+"""
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from countersign.agent_rules import deployer_suspensions
 from countersign.agent_rules.accounts import get_service_account_namespace, identify_agent_from_user
 from countersign.agent_rules.deletion_triggers import list_rules
-from countersign.agent_rules.deployers import parse_changed_source
-from countersign.agent_rules.rule import (
-    AgentRule,
-    Finding,
-    RuleContext,
-    RuleLookup,
-    build_cel_variables_for_request,
-)
+from countersign.agent_rules.rule import AgentRule
 from countersign.agent_rules.table import RULES
 from countersign.api.deletion_triggers import DELETION_TRIGGERS, DeletionTrigger
 from countersign.api.history import get_history_namespace
@@ -24,6 +20,7 @@ from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.classify import AccessRequest, Deletion
 from countersign.decision.coverage import (
+    Environments,
     find_environments_with_cloud_account,
     select_applicable_environments,
 )
@@ -35,11 +32,9 @@ from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
-from countersign.rbac.assess import build_service_account_user
-from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
 from countersign.webhook.annotations import add_log_fields, annotate_answer, build_allow
-from countersign.webhook.deletion_triggers import find_triggered_deletion
+from countersign.webhook.rule_lookups import RuleLookups
 
 _UNREGISTERED_AGENT_DENIAL = "This requires approval, and only a registered agent can request that. Ask the person you work for to register you with: kubectl countersign add agent"
 _TWO_APPROVALS_DENIAL = "This update also changes a label or annotation that can make another tool delete data, and each part requires its own approval. Make the two changes one after the other."
@@ -59,246 +54,142 @@ def deny_by_rule_needing_no_lookup(request: Request, snapshot: Snapshot) -> Admi
     if identify_agent_from_user(request.user, snapshot) is None:
         return None
     for rule in RULES:
-        if (
-            rule.evaluator is None
-            and rule.matches_request(request)
-            and _is_rule_enforced(rule, snapshot)
-        ):
+        always_denies = rule.evaluator is None
+        if always_denies and rule.matches_request(request) and _is_rule_enforced(rule, snapshot):
             return _deny_or_warn(request, snapshot, rule, rule.denial_message)
     return None
 
 
 class AgentRuleEvaluator:
+    """Combines the results of all agent rules that match a request."""
+
     def __init__(
         self,
         live: LiveReader,
-        account_tracker: LivePrivilegedAccounts,
+        accounts: LivePrivilegedAccounts,
         clock: Clock,
         *,
-        unkept: bool = False,
+        history_omits_secrets: bool = False,
         extra_triggers: Sequence[DeletionTrigger] = (),
         namespace: str = "countersign",
         profile: Profile = Profile.STANDARD,
     ) -> None:
-        """`unkept` says whether the history omits the contents of Secrets. `namespace` is
-        Countersign's own namespace.
-        """
-        self._history_namespace = get_history_namespace(namespace)
-        self._rules = [
-            row for row in list_rules(extra_triggers) if unkept or not row.only_unrecorded_secrets
-        ]
-        self._triggers = (*DELETION_TRIGGERS, *extra_triggers)
-        self._profile = profile
-        self._clock = clock
+        """`namespace` is Countersign's own namespace."""
         self._live = live
-        self._account_tracker = account_tracker
+        self._clock = clock
+        self._rules = [
+            rule
+            for rule in list_rules(extra_triggers)
+            if history_omits_secrets or not rule.only_unrecorded_secrets
+        ]
+        self._lookups = RuleLookups(
+            live,
+            accounts,
+            triggers=(*DELETION_TRIGGERS, *extra_triggers),
+            history_namespace=get_history_namespace(namespace),
+            profile=profile,
+        )
 
     def find_matching_rules(self, request: Request) -> list[AgentRule]:
-        return [row for row in self._rules if row.matches_request(request)]
+        return [rule for rule in self._rules if rule.matches_request(request)]
 
     async def evaluate_rules(
         self, request: Request, *, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        """Evaluate the matching agent rules after a live read (invariant 6). Raises CannotDecideError."""
-        rows = self.find_matching_rules(request)
+        """Evaluate the matching rules after a live read (invariant 6). Raises CannotDecideError."""
+        # A label on a ServiceAccount's namespace can make it an agent, so read that namespace too.
+        query = LiveReadQuery(namespace=get_service_account_namespace(request.user))
         try:
             async with asyncio.timeout(timeout):
-                live_read = await self._live.read_live(
-                    LiveReadQuery(namespace=get_service_account_namespace(request.user)),
-                    timeout=timeout,
-                )
-                return await self._evaluate_matching_rules(
-                    request, rows, live_read.snapshot, timeout
-                )
+                live_read = await self._live.read_live(query, timeout=timeout)
+                return await self._evaluate(request, live_read.snapshot, timeout)
         except TimeoutError as error:
             raise CannotDecideError(
                 "reading the ServiceAccount's permissions took too long."
             ) from error
 
-    async def _evaluate_matching_rules(
-        self, request: Request, rules: Sequence[AgentRule], snapshot: Snapshot, timeout: float
+    async def _evaluate(
+        self, request: Request, snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        # a newer operator may have compiled rules that this webhook version does not have
+        rules = self.find_matching_rules(request)
+        # A newer operator may have compiled rules that this version of the webhook does not have.
         if not rules:
             answer = denial.deny_unrecognized_request(
                 f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry. If it persists, tell your platform team."
             )
             return annotate_answer(request, snapshot, DenyVerdict(Reason.UNKNOWN), answer)
         if not find_environments_with_cloud_account(request.namespace, snapshot):
-            rules = [row for row in rules if not row.cloud]
-        who = identify_agent_from_user(request.user, snapshot)
-        if who is None:
-            return await self._evaluate_rule_for_non_agent(
-                request, next((row for row in rules if row.cloud), None), snapshot, timeout
-            )
-        if static_denial := deny_by_rule_needing_no_lookup(request, snapshot):
-            return static_denial
-        signable = None
-        for row in rules:
-            match await self._evaluate_rule(row, request, who, snapshot, timeout):
-                case str() as sentence:
-                    return _deny_or_warn(request, snapshot, row, sentence)
-                case AccessRequest() | Deletion() if not isinstance(
-                    snapshot.directory.identify_user(request.user), Agent
-                ):
-                    return _deny_or_warn(request, snapshot, row, _UNREGISTERED_AGENT_DENIAL)
-                case Deletion() if signable:  # This rule is the last one.
-                    return _deny_or_warn(request, snapshot, row, _TWO_APPROVALS_DENIAL)
-                case (AccessRequest() | Deletion()) as access:
-                    # If several rules require approval, the last one is used. Rules about cloud
-                    # access come last, since gaining a cloud role is more severe.
-                    signable = ApprovableAccess(row.name, access, snapshot)
-                case None:
-                    continue
-        return signable or build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+            rules = [rule for rule in rules if not rule.cloud]
 
-    async def _evaluate_rule_for_non_agent(
-        self, request: Request, rule: AgentRule | None, snapshot: Snapshot, timeout: float
-    ) -> AdmissionAnswer | ApprovableAccess:
-        """Evaluate a request from somebody who is not an agent.
-
-        People need approval from the environments that list the cloud account. Machines are
-        allowed, since they only continue work that has already been admitted.
-        """
+        if agent := identify_agent_from_user(request.user, snapshot):
+            return await self._evaluate_for_agent(rules, request, agent, snapshot, timeout)
+        # Only the rules about cloud accounts apply to people. None applies to machines, since they
+        # only continue work that has already been admitted.
         who = snapshot.directory.identify_user(request.user)
-        if rule is None or rule.evaluator is None or not isinstance(who, Human):
-            return build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
-        context = await self._gather_rule_inputs(rule, request, who, snapshot, timeout)
-        # The pod may be created after this check, so assume any ServiceAccount.
-        account = "" if rule.reads and context.related_object is None else context.account
-        applicable = select_applicable_environments(
-            find_environments_with_cloud_account(request.namespace, snapshot, account),
-            who,
-            request.user,
-        )
-        finding = rule.evaluator(context) if applicable.environments else None
-        if finding is None:
-            verdict = AllowVerdict(
-                Reason.EXCEPTED if applicable.excepted else Reason.NOT_GUARDED, applicable.excepted
-            )
-        elif all(each.mode is Mode.AUDIT for each in applicable.environments):
-            verdict = AllowVerdict(Reason.AUDIT, applicable.environments)
-        elif not isinstance(finding, str):
-            return ApprovableAccess(rule.name, finding, snapshot)
-        elif is_break_glass_active(snapshot, self._clock.now()):
-            verdict = AllowVerdict(Reason.GLASS_BROKEN, applicable.environments)
-        else:
-            return _deny_or_warn(request, snapshot, rule, finding)
-        return build_allow(request, snapshot, verdict)
+        cloud_rules = [rule for rule in rules if rule.cloud]
+        if cloud_rules and isinstance(who, Human):
+            return await self._evaluate_for_human(cloud_rules[0], request, who, snapshot, timeout)
+        return build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
 
-    async def _gather_rule_inputs(
+    async def _evaluate_for_agent(
         self,
-        rule: AgentRule,
-        request: Request,
-        who: Agent | Human,
-        snapshot: Snapshot,
-        timeout: float,
-    ) -> RuleContext:
-        read = (
-            await self._live.read_target(rule.reads(request), timeout=timeout)
-            if rule.reads
-            else None
-        )
-        return RuleContext(
-            request,
-            who,
-            snapshot,
-            BASELINE_PRIVILEGED_ACCOUNTS,
-            read,
-            rule.account.evaluate(build_cel_variables_for_request(request, read))
-            if rule.account
-            else "",
-            profile=self._profile,
-        )
-
-    async def _evaluate_rule(
-        self,
-        rule: AgentRule,
+        rules: Sequence[AgentRule],
         request: Request,
         agent: Agent,
         snapshot: Snapshot,
         timeout: float,
-    ) -> Finding:
-        context = await self._gather_rule_inputs(rule, request, agent, snapshot, timeout)
+    ) -> AdmissionAnswer | ApprovableAccess:
+        if answer := deny_by_rule_needing_no_lookup(request, snapshot):
+            return answer
+        is_registered = isinstance(snapshot.directory.identify_user(request.user), Agent)
+        approvable = None
+        for rule in rules:
+            context = await self._lookups.build_context(rule, request, agent, snapshot, timeout)
+            finding = await self._lookups.evaluate(rule, context, timeout)
+            if finding is None:
+                continue
+            if isinstance(finding, str):
+                return _deny_or_warn(request, snapshot, rule, finding)
+            if not is_registered:
+                return _deny_or_warn(request, snapshot, rule, _UNREGISTERED_AGENT_DENIAL)
+            # An approval for access must not also cover a deletion. The rule that finds deletions
+            # comes last, so all access is known by then.
+            if approvable and isinstance(finding, Deletion):
+                return _deny_or_warn(request, snapshot, rule, _TWO_APPROVALS_DENIAL)
+            # A later rule's access replaces an earlier one's. The rules about cloud accounts come
+            # later, since gaining a cloud role is more severe.
+            approvable = ApprovableAccess(rule.name, finding, snapshot)
+        return approvable or build_allow(request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+
+    async def _evaluate_for_human(
+        self, rule: AgentRule, request: Request, who: Human, snapshot: Snapshot, timeout: float
+    ) -> AdmissionAnswer | ApprovableAccess:
+        """People need approval from the environments that list the cloud account that they use."""
+
+        def allow(reason: Reason, environments: Environments = ()) -> AdmissionAnswer:
+            return build_allow(request, snapshot, AllowVerdict(reason, environments))
+
+        context = await self._lookups.build_context(rule, request, who, snapshot, timeout)
         account = context.account
-        if rule.lookup is RuleLookup.SUSPENSION:
-            return rule.evaluate_request(
-                await self._add_deployer_suspension_to_inputs(context, timeout)
-            )
-        if rule.lookup is RuleLookup.TRIGGERED_DELETION:
-            deletion = await find_triggered_deletion(
-                self._live, request, self._triggers, snapshot, timeout
-            )
-            return rule.evaluate_request(replace(context, triggered_deletion=deletion))
-        if rule.lookup is RuleLookup.CONSUMERS:
-            return await self._evaluate_rule_for_flux_source_users(rule, context, timeout)
-        if (
-            rule.evaluator is None
-            or rule.cloud
-            or rule.only_unrecorded_secrets
-            or (rule.account and not account)
-        ):
-            # these rules do not depend on any account's RBAC permissions
-            return rule.evaluate_request(context)
-        context = replace(
-            context,
-            privileged_accounts=await self._account_tracker.get_privileged_accounts(snapshot),
-        )
-        finding = rule.evaluate_request(context)
-        if (
-            isinstance(finding, str)
-            or not account
-            or identify_agent_from_user(
-                build_service_account_user(request.namespace, account), snapshot
-            )
-        ):
-            return finding
-        return rule.evaluate_request(
-            replace(
-                context,
-                privileged_accounts=await self._account_tracker.check_privilege_by_access_review(
-                    context.privileged_accounts, request.namespace, account
-                ),
-            )
-        )
+        if rule.reads and context.related_object is None:
+            account = ""  # The pod may be created after this check, so assume any ServiceAccount.
+        listing = find_environments_with_cloud_account(request.namespace, snapshot, account)
+        applicable = select_applicable_environments(listing, who, request.user)
 
-    async def _add_deployer_suspension_to_inputs(
-        self, context: RuleContext, timeout: float
-    ) -> RuleContext:
-        async def has_history_entry(name: str) -> bool:
-            entry = Target("", "v1", "configmaps", name, self._history_namespace)
-            try:
-                return await self._live.read_target(entry, timeout=timeout) is not None
-            except CannotDecideError:  # if the history cannot be read, act as if it were disabled; reviewers can still approve the request
-                return False
-
-        return replace(
-            context,
-            suspended_by_requester=await deployer_suspensions.was_sync_suspended_by_requester(
-                context.request, has_history_entry
-            ),
-        )
-
-    async def _evaluate_rule_for_flux_source_users(
-        self, rule: AgentRule, context: RuleContext, timeout: float
-    ) -> Finding:
-        request = context.request
-        source = parse_changed_source(request)
-        consumers = await self._live.list_flux_consumers(source, timeout=timeout)
-        privileged_accounts = await self._account_tracker.get_privileged_accounts(context.snapshot)
-        context = replace(context, consumers=consumers, privileged_accounts=privileged_accounts)
-        if isinstance(finding := rule.evaluate_request(context), str):
-            return finding
-        for namespace, name in sorted(
-            {(each.reference.namespace, each.account) for each in consumers}
-        ):
-            if not identify_agent_from_user(
-                build_service_account_user(namespace, name), context.snapshot
-            ):
-                privileged_accounts = await self._account_tracker.check_privilege_by_access_review(
-                    privileged_accounts, namespace, name
-                )
-        return rule.evaluate_request(replace(context, privileged_accounts=privileged_accounts))
+        finding = None
+        if rule.evaluator and applicable.environments:
+            finding = rule.evaluator(context)
+        if finding is None and applicable.excepted:
+            return allow(Reason.EXCEPTED, applicable.excepted)
+        if finding is None:
+            return allow(Reason.NOT_GUARDED)
+        if all(each.mode is Mode.AUDIT for each in applicable.environments):
+            return allow(Reason.AUDIT, applicable.environments)
+        if not isinstance(finding, str):
+            return ApprovableAccess(rule.name, finding, snapshot)
+        if is_break_glass_active(snapshot, self._clock.now()):
+            return allow(Reason.GLASS_BROKEN, applicable.environments)
+        return _deny_or_warn(request, snapshot, rule, finding)
 
 
 def _is_rule_enforced(rule: AgentRule, snapshot: Snapshot) -> bool:
@@ -315,9 +206,7 @@ def _deny_or_warn(
     While all environments are in Audit mode, most rules only warn.
     """
     if _is_rule_enforced(rule, snapshot):
-        within = "" if request.kind == NAMESPACES else request.namespace
-        resource = request.resource + ("/token" if request.subresource == "token" else "")
-        target = Target(request.group, request.version, resource, request.target_name, within)
+        target = _build_target_for_message(request)
         who = snapshot.directory.identify_user(request.user)
         context = denial.DenialContext(who, request.operation, target, snapshot.cluster.name)
         answer = denial.deny_forbidden(context, message)
@@ -327,6 +216,14 @@ def _deny_or_warn(
         reason = Reason.AUDIT if environments else Reason.NOT_HELD
         answer = build_allow(request, snapshot, AllowVerdict(reason, environments), (message,))
     return add_rule_name_to_logs(answer, rule.name)
+
+
+def _build_target_for_message(request: Request) -> Target:
+    namespace = "" if request.kind == NAMESPACES else request.namespace
+    resource = request.resource
+    if request.subresource == "token":
+        resource += "/token"
+    return Target(request.group, request.version, resource, request.target_name, namespace)
 
 
 def add_rule_name_to_logs(answer: AdmissionAnswer, rule: str) -> AdmissionAnswer:

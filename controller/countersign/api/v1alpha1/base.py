@@ -1,4 +1,4 @@
-"""Field types, metadata, conditions and parsing helpers that all five custom resources share.
+"""Field types, metadata, conditions and parsing helpers that our custom resources share.
 
 The CRDs are generated from the models (api/crds.py), so each constraint is defined once, and the
 API server and Countersign validate the same things.
@@ -69,17 +69,19 @@ ATOMIC: Final = {"x-kubernetes-list-type": "atomic"}
 
 
 def declare_list_type_map(*keys: str) -> dict[str, Any]:
-    """Return the schema extension for a list whose entries are identified by these keys, so that
-    several field managers can each apply their own.
+    """Return the schema extension for a list whose entries are identified by these keys.
+
+    Several field managers can then each apply their own entries.
     """
     return {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": list(keys)}
 
 
 def build_validation_rule(expression: str, message: str, path: str = "") -> dict[str, str]:
-    """One CEL rule that the API server checks; `path` is the field that the message is shown
-    with.
-    """
-    return {"rule": expression, "message": message} | ({"fieldPath": path} if path else {})
+    """One CEL rule that the API server checks. It shows the message with the field at `path`."""
+    rule = {"rule": expression, "message": message}
+    if path:
+        rule["fieldPath"] = path
+    return rule
 
 
 IMMUTABLE: Final = {
@@ -127,7 +129,7 @@ Duration = Annotated[
         }
     ),
 ]
-DurationOrNone = Annotated[
+DurationOrZero = Annotated[
     timedelta,
     BeforeValidator(_parse_duration_allowing_zero),
     WithJsonSchema({"type": "string", "maxLength": 24, "pattern": durations.PATTERN}),
@@ -158,9 +160,7 @@ Count = Annotated[StrictInt, Field(ge=0, le=2_147_483_647)]
 
 
 class Closed(BaseModel):
-    """A part of a resource of ours: nothing in it that we do not know, nothing of it can be changed
-    after parsing.
-    """
+    """A part of one of our custom resources. It is immutable, and rejects unknown fields."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel)
 
@@ -204,7 +204,7 @@ class Status(Closed):
 
 
 class _Metadata(BaseModel):
-    """Of a foreign shape: what we do not need is left aside."""
+    """The fields of Kubernetes' ObjectMeta that we need. Others are ignored."""
 
     model_config = ConfigDict(frozen=True, extra="ignore", alias_generator=to_camel)
 
@@ -244,8 +244,11 @@ class Kind:
     status: type[Status]
     columns: tuple[PrinterColumn, ...]
     rules: tuple[dict[str, str], ...] = ()
+    """CEL rules for the whole object, from `build_validation_rule`."""
     selectable: tuple[str, ...] = ()
+    """The paths that field selectors may use."""
     spec_extra: dict[str, Any] = field(default_factory=dict)
+    """Additions to the schema of the spec."""
 
     @property
     def crd_name(self) -> str:
@@ -262,38 +265,28 @@ def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tupl
     Raises MalformedObjectError.
     """
     _check_type_meta(obj, kind.kind, API_VERSION, kind.crd_name)
-    meta = parse_resource_meta(obj, kind.crd_name)
-    return meta, _validate_model(
-        model,
-        obj.get("spec"),
-        object_description=f"{kind.crd_name}/{meta.name}",
-        field_name="spec",
-        kubectl_explain_resource=kind.plural,
-    )
+    meta = parse_meta(obj, kind.crd_name)
+    spec = _parse_field(obj, "spec", model, f"{kind.crd_name}/{meta.name}", plural=kind.plural)
+    return meta, spec
 
 
 def is_in_force(obj: JsonObject) -> bool:
     """Whether the condition `InForce` is true for the object's current generation."""
     generation = get_mapping(obj, "metadata").get("generation")
     return any(
-        (each.get("type"), each.get("status")) == ("InForce", "True")
+        each.get("type") == "InForce"
+        and each.get("status") == "True"
         and each.get("observedGeneration") == generation
         for each in map(get_mapping, get_list(obj, "status", "conditions"))
     )
 
 
-def parse_resource_meta(obj: JsonObject, resource: str) -> Meta:
+def parse_meta(obj: JsonObject, resource: str = "object") -> Meta:
     """Parse the metadata of any object. `resource` is only used in the error message.
 
     Raises MalformedObjectError.
     """
-    metadata = _validate_model(
-        _Metadata,
-        obj.get("metadata"),
-        object_description=resource,
-        field_name="metadata",
-        kubectl_explain_resource="",
-    )
+    metadata = _parse_field(obj, "metadata", _Metadata, resource)
     return Meta(
         name=metadata.name,
         uid=metadata.uid,
@@ -305,37 +298,34 @@ def parse_resource_meta(obj: JsonObject, resource: str) -> Meta:
 
 
 def _check_type_meta(obj: JsonObject, kind: str, api_version: str, resource: str) -> None:
-    found = (obj.get("apiVersion", api_version), obj.get("kind", kind))
-    if found != (api_version, kind):
+    found_version = obj.get("apiVersion", api_version)
+    found_kind = obj.get("kind", kind)
+    if found_version != api_version or found_kind != kind:
         raise MalformedObjectError(
-            f"{resource}: this is {found[1]} of {found[0]}; write kind {kind} of {api_version}"
+            f"{resource}: this is {found_kind} of {found_version}; write kind {kind} of {api_version}"
         )
 
 
-def _validate_model(
-    model: type[ModelT],
-    value: object,
-    *,
-    object_description: str,
-    field_name: str,
-    kubectl_explain_resource: str,
+def _parse_field(
+    obj: JsonObject, name: str, model: type[ModelT], description: str, *, plural: str = ""
 ) -> ModelT:
+    """Parse a top-level field. Raises MalformedObjectError.
+
+    The error begins with the object's `description`. With `plural`, it suggests `kubectl explain`.
+    """
+    value = obj.get(name)
     if value is None:
-        raise MalformedObjectError(f"{object_description}: {field_name} is missing; add it")
+        raise MalformedObjectError(f"{description}: {name} is missing; add it")
     try:
         return model.model_validate(value)
     except ValidationError as error:
         first = error.errors(include_url=False)[0]
-        path = field_name + "".join(
-            f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"]
-        )
-        remedy = (
-            f"correct it (kubectl explain {kubectl_explain_resource}.{field_name})"
-            if kubectl_explain_resource
-            else "correct it"
-        )
+        path = name
+        for step in first["loc"]:
+            path += f"[{step}]" if isinstance(step, int) else f".{step}"
+        remedy = f"correct it (kubectl explain {plural}.{name})" if plural else "correct it"
         raise MalformedObjectError(
-            f"{object_description}: {path}: {_describe_validation_error(first)}; {remedy}"
+            f"{description}: {path}: {_describe_validation_error(first)}; {remedy}"
         ) from error
 
 
@@ -349,12 +339,14 @@ def _describe_validation_error(error: ErrorDetails) -> str:
     if error["type"] == "string_pattern_mismatch":
         return PATTERN_HINTS[error["ctx"]["pattern"]]
     sentence = error["msg"].removeprefix("Value error, ")
-    return sentence[:1].lower() + sentence[1:] if sentence.startswith("Input ") else sentence
+    if sentence.startswith("Input "):  # Only pydantic's own messages begin with a capital letter.
+        return sentence[:1].lower() + sentence[1:]
+    return sentence
 
 
 def parse_namespace(obj: JsonObject) -> Namespace:
     """Raises MalformedObjectError if the metadata is invalid."""
-    meta = parse_resource_meta(obj, "namespaces")
+    meta = parse_meta(obj, "namespaces")
     owners = frozenset(
         get_string(owner, "uid") for owner in get_list(obj, "metadata", "ownerReferences")
     )
@@ -365,11 +357,3 @@ def parse_namespace(obj: JsonObject) -> Namespace:
         compute_deletion_digest(obj),
         owners,
     )
-
-
-def parse_meta(obj: JsonObject) -> Meta:
-    """The metadata of an object of any kind.
-
-    Raises MalformedObjectError.
-    """
-    return parse_resource_meta(obj, "object")

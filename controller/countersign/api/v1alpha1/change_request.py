@@ -1,12 +1,11 @@
-"""The ChangeRequest schema: the record that the webhook creates when it denies a protected change,
-and that reviewers approve.
+"""The ChangeRequest schema: the record of a denied change, which reviewers approve.
 
-The spec's fields are in the same order as in the signed statement (docs/reference/signature-format.md), so that
-order must never change.
+The spec's fields are in the same order as in the signed statement, so that order must never change
+(docs/reference/signature-format.md).
 """
 
 import re
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 from pydantic import Field, StrictInt
 
@@ -19,6 +18,7 @@ from countersign.api.names import (
     UNDONE,
 )
 from countersign.api.outcomes import Outcome, UsageState
+from countersign.api.status import read_conditions
 from countersign.api.types import Change, ChangeRequest, Cluster, Losses, Requester, Target
 from countersign.api.v1alpha1.base import (
     AGE,
@@ -36,7 +36,7 @@ from countersign.api.v1alpha1.base import (
     parse_meta_and_spec,
 )
 from countersign.api.v1alpha1.deletion_status import LossDetailsModel, RetentionModel
-from countersign.kube.document import JsonObject, get_list, get_string, get_string_map
+from countersign.kube.document import Json, JsonObject, get_mapping, get_string, get_string_map
 from countersign.kube.times import parse_time, render_time
 
 _Uid = Annotated[str, Field(max_length=128)]
@@ -446,101 +446,89 @@ CHANGE_REQUEST = Kind(
 def parse_change_request(obj: JsonObject) -> ChangeRequest:
     """Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(CHANGE_REQUEST, ChangeRequestSpec, obj)
-    target, requester = spec.target, spec.requester
-    notes = get_string_map(obj, "metadata", "annotations")
-    replicas = (
-        int(noted)
-        if re.fullmatch("[0-9]{1,10}", noted := notes.get(ANNOTATION_REPLICAS, ""))
-        else None
-    )
-    ended = (
-        get_list(obj, "status", "conditions")
-        if get_string(obj, "status", "outcome") == Outcome.EXPIRED
-        else ()
-    )
-    settled = next((each for each in ended if get_string(each, "type") == "Settled"), None)
+    annotations = get_string_map(obj, "metadata", "annotations")
+    replicas = _parse_replica_count(annotations.get(ANNOTATION_REPLICAS, ""))
+
+    outcome = get_string(obj, "status", "outcome")
+    conditions = read_conditions(get_mapping(obj, "status"))
+    expiry_reason = ""
+    expired_at = None
+    if outcome == Outcome.EXPIRED and (settled := conditions.get("Settled")):
+        expiry_reason = settled.reason
+        if settled.since:
+            expired_at = parse_time(settled.since)
+
     return ChangeRequest(
         meta=meta,
         cluster=Cluster(spec.cluster.name, spec.cluster.uid),
         operation=spec.operation,
         target=Target(
-            group=target.group,
-            version=target.version,
-            resource=target.resource,
-            name=target.name,
-            namespace=target.namespace,
-            uid=target.uid,
+            group=spec.target.group,
+            version=spec.target.version,
+            resource=spec.target.resource,
+            name=spec.target.name,
+            namespace=spec.target.namespace,
+            uid=spec.target.uid,
         ),
         change=Change(spec.change.old, spec.change.new, spec.change.lines, replicas),
         losses=Losses(spec.losses.volumes, spec.losses.load_balancers),
         requester=Requester(
-            requester.username, requester.key, requester.agents, requester.sponsors
+            username=spec.requester.username,
+            key=spec.requester.key,
+            agents=spec.requester.agents,
+            sponsors=spec.requester.sponsors,
         ),
         environments=spec.environments,
         required=spec.required,
         round=spec.round,
         expires_at=spec.expires_at,
         statement=spec.statement,
-        executed=get_string(obj, "status", "outcome") == Outcome.EXECUTED,
-        undone=any(
-            get_string(each, "type") == UNDONE for each in get_list(obj, "status", "conditions")
-        ),
-        expiry_reason=get_string(settled, "reason"),
-        expired_at=parse_time(since)
-        if (since := get_string(settled, "lastTransitionTime"))
-        else None,
-        withdrawn_by=notes.get(ANNOTATION_WITHDRAWN, ""),
-        verified_rejection=notes.get(ANNOTATION_REJECTION, ""),
+        executed=outcome == Outcome.EXECUTED,
+        undone=UNDONE in conditions,
+        expiry_reason=expiry_reason,
+        expired_at=expired_at,
+        withdrawn_by=annotations.get(ANNOTATION_WITHDRAWN, ""),
+        verified_rejection=annotations.get(ANNOTATION_REJECTION, ""),
     )
 
 
-def render_change_request(request: ChangeRequest) -> dict[str, Any]:
+def _parse_replica_count(annotation: str) -> int | None:
+    if re.fullmatch("[0-9]{1,10}", annotation):
+        return int(annotation)
+    return None
+
+
+def render_change_request(request: ChangeRequest) -> Json:
     """Return the manifest with which the ChangeRequest is created. Absent fields are omitted."""
-    target, requester = request.target, request.requester
-    notes = {
-        **(
-            {ANNOTATION_REPLICAS: str(request.change.replicas)}
-            if request.change.replicas is not None
-            else {}
-        ),
-        **(
-            {ANNOTATION_SPONSORS: "\n".join(request.sponsor_usernames)}
-            if request.sponsor_usernames
-            else {}
-        ),
-    }
+    target = request.target
+    change = request.change
+    requester = request.requester
+    annotations = {}
+    if change.replicas is not None:
+        annotations[ANNOTATION_REPLICAS] = str(change.replicas)
+    if request.sponsor_usernames:
+        annotations[ANNOTATION_SPONSORS] = "\n".join(request.sponsor_usernames)
     return {
         "apiVersion": API_VERSION,
         "kind": CHANGE_REQUEST.kind,
-        "metadata": {"name": request.meta.name, **({"annotations": notes} if notes else {})},
+        "metadata": _omit_none(name=request.meta.name, annotations=annotations or None),
         "spec": {
             "cluster": {"name": request.cluster.name, "uid": request.cluster.uid},
             "operation": request.operation,
-            "target": {
-                "group": target.group,
-                "version": target.version,
-                "resource": target.resource,
-                **({"namespace": target.namespace} if target.namespace else {}),
-                "name": target.name,
-                **({"uid": target.uid} if target.uid else {}),
-            },
-            "change": {
-                **({"old": request.change.old} if request.change.old else {}),
-                **({"new": request.change.new} if request.change.new else {}),
-                **({"lines": list(request.change.lines)} if request.change.lines else {}),
-            },
-            "losses": {
-                **(
-                    {"volumes": request.losses.volumes}
-                    if request.losses.volumes is not None
-                    else {}
-                ),
-                **(
-                    {"loadBalancers": request.losses.load_balancers}
-                    if request.losses.load_balancers is not None
-                    else {}
-                ),
-            },
+            "target": _omit_none(
+                group=target.group,
+                version=target.version,
+                resource=target.resource,
+                namespace=target.namespace or None,
+                name=target.name,
+                uid=target.uid or None,
+            ),
+            "change": _omit_none(
+                old=change.old or None, new=change.new or None, lines=list(change.lines) or None
+            ),
+            "losses": _omit_none(
+                volumes=request.losses.volumes, loadBalancers=request.losses.load_balancers
+            ),
             "requester": {
                 "username": requester.username,
                 "key": requester.key,
@@ -554,3 +542,7 @@ def render_change_request(request: ChangeRequest) -> dict[str, Any]:
             "statement": request.statement,
         },
     }
+
+
+def _omit_none(**fields: object) -> Json:
+    return {name: value for name, value in fields.items() if value is not None}

@@ -34,7 +34,7 @@ from countersign.api.v1alpha1.base import (
     SET,
     Closed,
     Duration,
-    DurationOrNone,
+    DurationOrZero,
     Kind,
     NamespaceName,
     PrinterColumn,
@@ -298,7 +298,7 @@ class ProtectedEnvironmentSpec(Closed):
         ),
     ] = None
     keep_deleted: Annotated[
-        DurationOrNone | None,
+        DurationOrZero | None,
         Field(
             description="For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: "
             f"{render_duration(DEFAULT_KEEP_DELETED)}. 0s retains nothing."
