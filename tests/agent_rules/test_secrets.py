@@ -113,7 +113,7 @@ def test_hash_of_a_request_to_erase_a_secret_matches_the_known_test_vector():
     access = UNRECORDED_SECRET_RULE.evaluate_request(
         RuleContext(request, None, build_snapshot(DEFAULT), None)
     )
-    assert (access.target.resource, access.target.uid, access.change.new) == (
+    assert (access.target.resource, access.target.uid, access.digests.new) == (
         "secrets/erase",
         "u1",
         "sha256:17b198d8b5076af5b3300924b9437c12456670f973173049c89f6db3067061d1",

@@ -17,7 +17,7 @@ async def test_pvcs_are_found_through_a_chain_of_owner_references():
     )
     for uid in ("StatefulSet/db", "Database/db"):
         found = await family.count_losses(uid)
-        assert (found.volumes, found.claims) == (2, ("claim1", "claim2"))
+        assert (found.volumes, found.pvcs) == (2, ("claim1", "claim2"))
     assert await family.count_losses("Database/none") == Losses(volumes=0)
 
 
@@ -29,7 +29,7 @@ async def test_openshift_project_is_treated_as_the_namespace_of_the_same_name():
     family = OwnershipGraph()
     assert await find_owned_pvcs(
         project, [home], [claim], OwnerResolver(family.api, family.read)
-    ) == Losses(volumes=1, claims=("shop/data",), namespaces=("shop",))
+    ) == Losses(volumes=1, pvcs=("shop/data",), namespaces=("shop",))
 
 
 async def test_each_owner_is_read_once():
@@ -91,7 +91,7 @@ async def test_deleting_a_cluster_scoped_owner_counts_the_pvcs_in_the_namespaces
     found = await family.count_losses(
         "Team/a", kind="teams.example.com", namespaces=("shop", "other")
     )
-    assert (found.volumes, found.claims) == (1, ("shop/claim1",))
+    assert (found.volumes, found.pvcs) == (1, ("shop/claim1",))
     del family.owned_by["claim1"]
     assert (
         await family.count_losses("Team/a", kind="teams.example.com", namespaces=("shop",))
@@ -109,7 +109,7 @@ async def test_deleting_a_database_counts_the_pvcs_that_its_operator_links_to_it
         family.object("claim2", labels={"cluster-name": "other"}),
     ]
     found = await find_owned_pvcs(target, (), claims, OwnerResolver(family.api, family.read))
-    assert (found.volumes, found.claims) == (1, ("claim1",))
+    assert (found.volumes, found.pvcs) == (1, ("claim1",))
     assert (
         await find_owned_pvcs(target, (), claims[1:], OwnerResolver(family.api, family.read))
     ).volumes is None, "there may be others"

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from countersign.decision_log.record import DecisionLog, verify_log
+from countersign.decision_log.record import DecisionLog
+from countersign.decision_log.verification import verify_log
 from countersign.decision_log.writer import StreamDecisionLog
 from tests.support.memory_log import MemoryDecisionLog
 from tests.support.world import ManualClock

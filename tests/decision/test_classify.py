@@ -323,7 +323,7 @@ def test_classified_deletion_contains_the_target_and_a_hash_of_the_old_object():
     assert found.target == Target("", "v1", "namespaces", "payments", "", "u-1"), (
         "a namespace lies in none"
     )
-    assert (found.change.old, found.change.new) == (compute_deletion_digest(old), "")
+    assert (found.digests.old, found.digests.new) == (compute_deletion_digest(old), "")
     assert (found.labels, found.annotations, found.protecting_namespace) == (
         {"team": "payments"},
         {"n": "v"},
@@ -355,16 +355,16 @@ def test_update_hashes_old_and_new_object_and_includes_generation_for_our_custom
     )
     namespace = classify_request(build_request("UPDATE", "namespaces", old=old, new=new))
     setting = classify_request(build_request("UPDATE", f"reviewers.{OURS}", old=old, new=new))
-    assert (namespace.change.old, namespace.change.new) == (
+    assert (namespace.digests.old, namespace.digests.new) == (
         compute_write_digest(old),
         compute_write_digest(new),
     )
     assert (
-        setting.change.old
+        setting.digests.old
         == compute_write_digest(old, generation=True)
         != compute_write_digest(old)
     )
-    assert setting.change.new == compute_write_digest(new)
+    assert setting.digests.new == compute_write_digest(new)
     assert (namespace.before, namespace.after) == ({"a": "b"}, {})
 
 
@@ -375,17 +375,17 @@ def test_hash_of_our_custom_resource_covers_generation_on_delete_and_content_on_
         classify_request(build_request("CREATE", f"reviewers.{OURS}", new=old)),
     )
     assert (
-        gone.change.old
+        gone.digests.old
         == compute_deletion_digest(old, generation=True)
         != compute_deletion_digest(old)
     )
-    assert (made.change.old, made.change.new, made.target.uid) == (
+    assert (made.digests.old, made.digests.new, made.target.uid) == (
         "",
         compute_write_digest(old),
         "",
     )
-    assert gone.change.lines
-    assert made.change.lines
+    assert gone.digests.lines
+    assert made.digests.lines
 
 
 @pytest.mark.parametrize(

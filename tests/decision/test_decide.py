@@ -224,7 +224,7 @@ OTHERS = [
     ("another name", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, name="orders"))}),
     ("another kind", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, resource="persistentvolumes"))}),
     ("another group", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, group="example.com"))}),
-    ("another content", {"change": replace(NAMESPACE, change=Change(old="sha256:other"))}),
+    ("another content", {"change": replace(NAMESPACE, digests=Change(old="sha256:other"))}),
     ("another operation", {"change": NamespaceRelabel(NAMESPACE.target, NAMESPACE.change, {"a": "b"}, {})}),
     ("too late", {"now": NOW + 2 * HOUR}),
     ("expired", {"now": REQUEST.expires_at}),
@@ -263,7 +263,7 @@ def test_approved_namespace_update_is_allowed_however_much_data_the_namespace_co
     change = NamespaceRelabel(
         NAMESPACE.target, Change(old="sha256:o", new="sha256:n"), {"a": "b"}, {}
     )
-    request = build_change_request(operation="UPDATE", change=change.change, losses=Losses())
+    request = build_change_request(operation="UPDATE", change=change.digests, losses=Losses())
     assert (
         assert_allowed(
             decide_admission(

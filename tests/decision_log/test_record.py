@@ -19,8 +19,8 @@ from countersign.decision_log.record import (
     ChainHead,
     build_decision_record,
     build_process_start_record,
-    verify_log,
 )
+from countersign.decision_log.verification import verify_log
 from tests.support.world import InMemoryCluster
 
 NOW = datetime(2026, 11, 22, 1, 2, 3, 4567, tzinfo=UTC)

@@ -4,7 +4,8 @@ log or a rewritten hash chain.
 
 import json
 
-from countersign.decision_log.record import ChainHead, verify_log
+from countersign.decision_log.record import ChainHead
+from countersign.decision_log.verification import verify_log
 from countersign.decision_log.witness_formats import extract_witnesses
 from countersign.decision_log.witnesses import find_checkpoints_contradicting_log
 

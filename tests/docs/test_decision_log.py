@@ -6,7 +6,7 @@ import json
 import re
 
 from countersign.decision.response import Reason
-from countersign.decision_log.record import verify_log
+from countersign.decision_log.verification import verify_log
 from tests.compatibility.offered import collect_public_interface
 from tests.docs.pages import load_page
 

@@ -71,7 +71,7 @@ FAULTS = (
     InjectedBug("the required teams are ignored", APPROVERS, "        if not teams:", "        if True:"),
     InjectedBug("approvals never expire", APPROVAL, "    if now >= tally.usable_until:", "    if False:"),
     InjectedBug("a deletion may destroy more than was approved", APPROVAL,
-            "    if losses is not None and losses.exceed_approved_losses(request.losses):",
+            "    if losses is not None and losses.exceed(request.losses):",
             "    if False:"),
     InjectedBug("the act's digest omits the UID", STATEMENT, "                self.target.uid,\n", ""),
     InjectedBug("the act's digest omits the requester", STATEMENT, "                self.requester_key,\n", ""),

@@ -3,7 +3,7 @@
 import pytest
 
 from countersign.presentation.diff import DiffEntry, split_diff_line
-from countersign.signatures.statement import format_change_lines
+from countersign.signatures.change_lines import format_change_lines
 
 
 @pytest.mark.parametrize(

@@ -29,10 +29,10 @@ from countersign.api.types import (
 from countersign.api.v1alpha1 import parse_change_request
 from countersign.api.v1alpha1.reviewer import MAX_KEYS_PER_CHANGE
 from countersign.kube.document import parse_json
+from countersign.signatures.change_lines import format_change_lines
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.statement import (
     compute_act_digest,
-    format_change_lines,
     format_timestamp,
     list_request_names,
     render_text_to_sign,

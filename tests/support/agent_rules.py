@@ -45,7 +45,7 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
         return (
             found.message
             if isinstance(found, AdmissionAnswer)
-            else f"{REQUIRES_APPROVAL_PREFIX} {found.access.change.lines[0]}"
+            else f"{REQUIRES_APPROVAL_PREFIX} {found.access.digests.lines[0]}"
         )
 
 

@@ -10,7 +10,7 @@ import pytest
 from countersign.api.digests import compute_write_digest
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from countersign.signatures.statement import format_change_lines
+from countersign.signatures.change_lines import format_change_lines
 from tests.support.objects import build_user_info
 from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_request_name
 from tests.webhook._reviews import set_owner_reference

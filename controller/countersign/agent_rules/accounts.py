@@ -186,6 +186,8 @@ def build_privileged_account_cel_filter(
         is_other = (
             f'{USERNAME} != {quote_string(SERVICE_ACCOUNT_PREFIX)} + {namespace} + ":" + name'
         )
-        return f'[{account.cel}].exists(name, name != "" && {is_other} && ({" || ".join(conditions)}))'
+        return (
+            f'[{account.cel}].exists(name, name != "" && {is_other} && ({" || ".join(conditions)}))'
+        )
 
     return render_filter_cel

@@ -25,7 +25,7 @@ from countersign.kube.document import (
     get_uid,
     render_canonical_json,
 )
-from countersign.signatures.statement import format_change_lines, format_value_lines
+from countersign.signatures.change_lines import format_change_lines, format_value_lines
 
 HOUR_SECONDS: Final = 3600
 _SIGNED_CONTAINER_FIELDS: Final = (

@@ -33,7 +33,7 @@ from countersign.kube.document import (
 from countersign.kube.durations import render_duration
 from countersign.kube.terms import CelTerm
 from countersign.presentation.cloud import ACCESS_DURATION_TEMPLATE
-from countersign.signatures.statement import format_change_lines
+from countersign.signatures.change_lines import format_change_lines
 
 CLOUD_TRUST_NOTE: Final = "This ServiceAccount has access to a cloud account"
 _CLOUD_COMMAND_HINT: Final = "Use: kubectl countersign cloud ACCOUNT -- COMMAND"

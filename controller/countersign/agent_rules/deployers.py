@@ -18,7 +18,7 @@ from countersign.api.deployers import APPLICATIONS, FLUX, FluxSourceConsumer, pa
 from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.request import Request
 from countersign.kube.document import get_mapping
-from countersign.signatures.statement import format_change_lines
+from countersign.signatures.change_lines import format_change_lines
 
 _FLUX_REASON: Final = (
     "Agents may not change what Flux applies or prunes without spec.serviceAccountName, or with spec.kubeConfig, "

@@ -152,6 +152,13 @@ SCALABLE_KINDS: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)
 CONFIG_KINDS: Final = frozenset(row.resource for row in _CONFIG_KINDS)
 
 
+def get_affected_namespace(target: Target) -> str:
+    """The namespace that the target is, or that it is in; "" for other cluster-scoped objects."""
+    if target.kind == NAMESPACES:
+        return target.name
+    return target.namespace
+
+
 def get_losses_known_without_counting(target: Target) -> Losses | None:
     """The losses of a deletion that are known without counting; None when they must be counted."""
     row = KINDS.get(target.kind)

@@ -33,7 +33,7 @@ def read_conditions(status: JsonObject) -> dict[str, StatusCondition]:
             status=get_string(each, "status"),
             reason=get_string(each, "reason"),
             message=get_string(each, "message"),
-            since=get_string(each, "lastTransitionTime"),
+            last_transition_time=get_string(each, "lastTransitionTime"),
         )
         for each in get_list(status, "conditions")
     }

@@ -215,7 +215,7 @@ class ApiLiveReader(ApiTargetReader):
     async def _list_approvals(self, request_name: str, timeout: float) -> tuple[Approval, ...]:
         """All approvals of a change request, in one page.
 
-        Raises ApiError, or CannotDecideError if there are more, because reading them would cost too much.
+        Raises ApiError, or CannotDecideError if there are more than `_MAX_APPROVALS_LISTED`.
         """
         query = {
             "fieldSelector": f"spec.changeRequest={request_name}",
@@ -299,7 +299,8 @@ def _merge_requests(
 ) -> _RequestIndex:
     """The cached change requests, with those that were read replaced by their live versions.
 
-    In `live`, None stands for a change request that does not exist.
+    In `live`, None stands for a change request that does not exist. The queues stay those of the
+    cache.
     """
     requests = {name: request for name, request in cached.requests.items() if name not in live}
     requests.update({request.meta.name: request for request in live.values() if request})

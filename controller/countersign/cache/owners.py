@@ -243,7 +243,7 @@ async def find_owned_pvcs(
             touched.add(namespace)
     return Losses(
         volumes=len(going) or (None if known or deleted else 0),
-        claims=tuple(sorted(going)),
+        pvcs=tuple(sorted(going)),
         namespaces=tuple(sorted(touched)),
         is_confirmed_owner=target.uid in owners,
     )

@@ -80,7 +80,8 @@ class ClusterCache:
     def apply_watch_event(self, plural: str, event: str, document: JsonObject) -> bool:
         """Applies one event: ADDED, MODIFIED or DELETED.
 
-        Returns True if an environment now selects by a label that was not cached so far.
+        Returns True if an environment now selects by a label that was not cached so far. The caller
+        must then list the namespaces again.
         """
         keys_before = len(self._cached_label_keys)
         name = get_name(document)
@@ -99,8 +100,9 @@ class ClusterCache:
         """
         for plural in _CRITICAL_RESOURCES:
             if self._unreadable[plural]:
+                names = ", ".join(sorted(self._unreadable[plural]))
                 raise CannotDecideError(
-                    f"an administrator must correct or delete the {plural} that it cannot read: {', '.join(sorted(self._unreadable[plural]))}."
+                    f"an administrator must correct or delete the {plural} that it cannot read: {names}."
                 )
         if self._snapshot is None:
             self._snapshot = Snapshot(

@@ -30,6 +30,7 @@ from countersign.api.protected_kinds import (
     NAMESPACES,
     PVCS,
     SERVICES,
+    get_affected_namespace,
     get_losses_known_without_counting,
 )
 from countersign.api.retained_volumes import RETAIN
@@ -77,7 +78,10 @@ class _UnlistableKindError(ApiError):
 
 
 def _raise_for_third_party_kind(error: ApiError) -> NoReturn:
-    """A timeout or a throttled request says nothing about the kind, so the requester retries."""
+    """Raise _UnlistableKindError, or the error itself if it says nothing about the kind.
+
+    After a timeout or a throttled request, the requester can retry.
+    """
     if error.status in (0, _TOO_MANY_REQUESTS):
         raise error
     raise _UnlistableKindError(error.status, str(error)) from error
@@ -90,7 +94,7 @@ class ApiTargetReader:
         self._api = api
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
-        """Raises CannotDecideError.
+        """The live object, or None if there is none. Raises CannotDecideError.
 
         If Countersign has no permission to read the kind, the error names the missing role.
         """
@@ -115,7 +119,7 @@ class ApiTargetReader:
         return await self._compute_losses(target, timeout, allow_stale=True)
 
     async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
-        """Raises CannotDecideError.
+        """The label values by which Argo CD may track objects. Raises CannotDecideError.
 
         An Application outside Argo CD's own namespace is tracked as NAMESPACE_NAME.
         """
@@ -132,7 +136,7 @@ class ApiTargetReader:
         labels = set()
         for application in found:
             name = get_name(application)
-            qualified = f"{get_string(application, 'metadata', 'namespace')}_{name}"
+            qualified = f"{get_namespace(application)}_{name}"
             labels |= {each[:_MAX_LABEL_LENGTH].rstrip("-._") for each in (name, qualified)}
         return frozenset(labels)
 
@@ -153,21 +157,18 @@ class ApiTargetReader:
         self, source: FluxSourceConsumer, *, timeout: float
     ) -> list[FluxSourceConsumer]:
         """Raises CannotDecideError."""
+
+        async def list_kind(kind: GroupResource, root: str) -> list[FluxSourceConsumer]:
+            parse = partial(parse_flux_consumer, kind)
+            return await self._list_objects(f"{root}/{kind.resource}", parse, timeout)
+
         try:
             served = await discover_api_paths(self._api, CONSUMERS, timeout=timeout)
-            found = await asyncio.gather(
-                *(
-                    self._list_objects(
-                        f"{root}/{kind.resource}", partial(parse_flux_consumer, kind), timeout
-                    )
-                    for kind, root in served.items()
-                )
-            )
+            by_kind = await asyncio.gather(*(list_kind(*each) for each in served.items()))
         except (ApiError, MalformedObjectError) as error:
             raise CannotDecideError(f"Flux's objects could not be listed ({error}).") from error
-        return find_flux_objects_deploying_source(
-            source, [each for of_kind in found for each in of_kind]
-        )
+        consumers = [each for of_kind in by_kind for each in of_kind]
+        return find_flux_objects_deploying_source(source, consumers)
 
     async def _compute_losses(
         self,
@@ -178,7 +179,7 @@ class ApiTargetReader:
         allow_stale: bool = False,
         extra_kinds: Collection[GroupResource] = (),
     ) -> Losses:
-        """Raises CannotDecideError.
+        """Take the three steps that this module describes. Raises CannotDecideError.
 
         With `allow_stale`, the API server may count from its own cache. `extra_kinds` is the result
         of `get_extra_protected_kinds`.
@@ -213,7 +214,7 @@ class ApiTargetReader:
         pvcs, balancers = await asyncio.gather(
             self._list_objects(
                 f"{path}/persistentvolumeclaims",
-                bool,
+                bool,  # Only their number matters.
                 timeout,
                 accept=METADATA_ONLY,
                 allow_stale=allow_stale,
@@ -297,23 +298,25 @@ class ApiTargetReader:
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        path = build_namespace_path(target.name if target.kind == NAMESPACES else target.namespace)
-        lost_names = {target.name} if target.kind == PVCS else {*losses.claims}
+        lost_names = {target.name} if target.kind == PVCS else set(losses.pvcs)
         if not lost_names and target.kind != NAMESPACES:
             return replace(losses, creators=frozenset(), data_creators=frozenset())
+
+        # 1. List the PVCs, and the StatefulSets on whose behalf a controller may have created them.
+        within = f"/namespaces/{quote(get_affected_namespace(target), safe='')}"
         pvcs = await self._list_objects(
-            f"{path}/persistentvolumeclaims", trim_to_ownership_fields, timeout
+            f"/api/v1{within}/persistentvolumeclaims", trim_to_ownership_fields, timeout
         )
         stateful_sets = await self._list_objects(
-            f"{path.replace('/api/v1', '/apis/apps/v1', 1)}/statefulsets",
-            trim_stateful_set,
-            timeout,
+            f"/apis/apps/v1{within}/statefulsets", trim_stateful_set, timeout
         )
+
+        # 2. With a namespace, everything in it is lost.
         contents: Mapping[GroupResource, Sequence[JsonObject]] = {}
         if target.kind == NAMESPACES:
             lost_names = {get_name(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc)}
             kinds = {*CREATOR_TRACKED_KINDS, *extra_kinds} - {PVCS}
-            contents = await self._list_namespace_contents(path, kinds, timeout)
+            contents = await self._list_namespace_contents(within, kinds, timeout)
             if name := await self._find_object_never_own_work(contents, pvcs, extra_kinds, timeout):
                 return replace(
                     losses,
@@ -321,6 +324,8 @@ class ApiTargetReader:
                     data_creators=_UNKNOWN_CREATOR,
                     examples=((NEVER_OWN, name),),
                 )
+
+        # 3. Find the creators of all that is lost, and separately of the objects that own data.
         objects = [(kind, each) for kind in contents for each in contents[kind]]
         data_objects = [(kind, each) for kind, each in objects if kind in DATA_KINDS]
         lost_pvcs = [pvc for pvc in pvcs if get_name(pvc) in lost_names]
@@ -336,10 +341,12 @@ class ApiTargetReader:
         )
 
     async def _list_namespace_contents(
-        self, namespace_path: str, kinds: Collection[GroupResource], timeout: float
+        self, within: str, kinds: Collection[GroupResource], timeout: float
     ) -> Mapping[GroupResource, Sequence[JsonObject]]:
-        """The objects of these kinds in a namespace. Raises ApiError, MalformedObjectError."""
-        within = namespace_path.removeprefix("/api/v1")
+        """The objects of these kinds `within` a namespace, which is given as `/namespaces/NAME`.
+
+        Raises ApiError, MalformedObjectError.
+        """
 
         async def list_objects_of_kind(kind: GroupResource, api_root: str) -> list[JsonObject]:
             try:
@@ -352,11 +359,10 @@ class ApiTargetReader:
             except ApiError as error:
                 if kind.group not in BUILT_IN_API_PATHS:
                     _raise_for_third_party_kind(error)
-                if kind in CREATOR_TRACKED_KINDS or not isinstance(error, NotFoundError):
-                    raise
-                # A ProtectedEnvironment may list cluster-scoped kinds, which a namespace cannot
-                # contain
-                return []
+                # An environment may list cluster-scoped kinds, which no namespace contains.
+                if isinstance(error, NotFoundError) and kind not in CREATOR_TRACKED_KINDS:
+                    return []
+                raise
 
         served = await discover_namespaced_kinds(self._api, kinds, timeout=timeout)
         for failure in served.errors.values():
@@ -392,7 +398,7 @@ class ApiTargetReader:
                         get_uid(each),
                     )
                     losses = await find_owned_pvcs(owner, (), pvcs, resolver)
-                    if losses.volumes is None:
+                    if losses.volumes is None:  # Its data may be somewhere other than in PVCs.
                         return get_name(each)
         return ""
 
@@ -434,7 +440,8 @@ class ApiTargetReader:
     async def _list_retained_volumes(self, timeout: float) -> frozenset[tuple[str, str]]:
         """The volumes that the operator retains, each with the UID of its PVC.
 
-        Listing takes fewer requests than reading each volume. Raises ApiError, MalformedObjectError.
+        Listing takes fewer requests than reading each volume. Raises ApiError,
+        MalformedObjectError.
         """
         retained: set[tuple[str, str]] = set()
         query = {"labelSelector": LABEL_KEPT, "limit": "500"}
@@ -461,7 +468,7 @@ class ApiTargetReader:
             pvcs = await self._list_pvcs(target.name, timeout)
             return [pvc for pvc in pvcs if not is_ephemeral_pvc(pvc)]
         losses = await self._count_owned(target, timeout, allow_stale=False)
-        owned = set(losses.claims)
+        owned = set(losses.pvcs)
         if not owned:
             return []
         pvcs = await self._list_pvcs(target.namespace, timeout)

@@ -1,4 +1,4 @@
-"""The two views of the cluster that decisions use: the cache, and a live read from the API server."""
+"""The two views of the cluster that decisions use: the cache, and a live read."""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
@@ -25,12 +25,12 @@ class Watches(Protocol):
         """The listener receives the event type (ADDED, MODIFIED or DELETED) and the object."""
 
     def check(self, paths: Collection[str]) -> None:
-        """Raises CannotDecideError if a collection is not synced, or its watch was silent too long."""
+        """Raises CannotDecideError if a collection is unsynced, or its watch is silent too long."""
 
 
 class CachedState(Protocol):
     def snapshot(self) -> Snapshot:
-        """The current view of the cache. Raises CannotDecideError while it is not synced, or is stale."""
+        """The current view of the cache. Raises CannotDecideError while it is unsynced or stale."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class LiveReadQuery:
     """
 
     def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
-        """Combines two queries, because a decision may need the results of both."""
+        """Combines two queries. Only one namespace can be read, which is the other query's."""
         return LiveReadQuery(
             requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
             namespace=other.namespace,
@@ -112,7 +112,7 @@ class LiveReader(Protocol):
     async def list_flux_consumers(
         self, source: FluxSourceConsumer, *, timeout: float
     ) -> list[FluxSourceConsumer]:
-        """The Kustomizations and HelmReleases that deploy from a source. Raises CannotDecideError."""
+        """The Kustomizations and HelmReleases that use a source. Raises CannotDecideError."""
 
     async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
         """The label values by which Argo CD may track objects. Raises CannotDecideError."""

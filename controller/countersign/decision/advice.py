@@ -21,7 +21,7 @@ from countersign.decision.request import Operation, Request
 _SAME_COMMAND_WINDOW: Final = timedelta(seconds=10)
 _HELM_RELEASE_ANNOTATION: Final = "meta.helm.sh/release-name"
 _LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
-# a warning includes a name only if it is safe to paste into a shell
+# A warning includes a name only if it is safe to paste into a shell.
 _SHELL_SAFE_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")
 
 _WORKLOADS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in ("apps", "batch"))
@@ -49,7 +49,7 @@ class DenialAdvice:
     helm: tuple[str, ...] = ()
     """Warnings, since Helm shows nothing else."""
     can_confirm: bool = False
-    """A person with a confirming key could allow this change of theirs alone."""
+    """With a confirming key, the requester could allow this change alone."""
     in_place: bool = False
     """The request deletes a workload, which the requester may only want to change."""
 
@@ -97,11 +97,12 @@ def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
     losses = facts.losses.get(deletion.target)
     if losses is None or deletion.kind == PVCS:
         return ""
-    for other, name in losses.examples:
-        if other == NEVER_OWN:
+    for creator, name in losses.examples:
+        if creator == NEVER_OWN:
             return f'"{name}" is deleted with it, and that always requires approval.'
-        if name and other not in own:
-            return f'"{name}" is deleted with it, and was created by {other.removeprefix(PERSON_PREFIX) or "somebody else"}.'
+        if name and creator not in own:
+            who = creator.removeprefix(PERSON_PREFIX) or "somebody else"
+            return f'"{name}" is deleted with it, and was created by {who}.'
     return ""
 
 

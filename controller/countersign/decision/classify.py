@@ -21,7 +21,7 @@ from countersign.api.protected_kinds import (
 from countersign.api.types import Change, GroupResource, Target
 from countersign.decision.request import Operation, Request
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
-from countersign.signatures.statement import format_change_lines
+from countersign.signatures.change_lines import format_change_lines
 
 APPROVALS: Final = GroupResource(GROUP, "approvals")
 PODS: Final = GroupResource("", "pods")
@@ -44,17 +44,17 @@ class Deletion:
     """A request that deletes an object, or is treated like its deletion."""
 
     target: Target
-    change: Change
+    digests: Change
+    """What an approval must cover of the target, and the lines that describe it."""
     labels: Mapping[str, str]
     """Those of the old object, like `annotations`."""
     annotations: Mapping[str, str]
     protecting_namespace: str
     """The namespace whose environments apply. For a PersistentVolume, that of its PVC."""
     scale_to_zero: Change | None = None
-    """Set if the request only scales to zero.
+    """If the request only scales to zero: the digests of that act (decision/scale_to_zero.py).
 
-    The same environments apply, but the approval does not cover a deletion
-    (decision/scale_to_zero.py).
+    The same environments apply as to a deletion, but this approval does not cover one.
     """
 
     @property
@@ -63,8 +63,11 @@ class Deletion:
 
     @property
     def is_triggered(self) -> bool:
-        """Whether another tool would delete it (decision/deletion_triggers.py)."""
-        return bool(self.change.new)
+        """Whether it is an update that makes another tool delete (decision/deletion_triggers.py).
+
+        Only then is there a digest of something that is written.
+        """
+        return bool(self.digests.new)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +75,7 @@ class NamespaceRelabel:
     """An update of a namespace that changes its labels."""
 
     target: Target
-    change: Change
+    digests: Change
     before: Mapping[str, str]
     after: Mapping[str, str]
 
@@ -85,7 +88,7 @@ class ConfigResourceWrite:
     """
 
     target: Target
-    change: Change
+    digests: Change
     operation: Operation
     generated: bool = False
 
@@ -99,10 +102,11 @@ class StatefulSetShrink:
     """A change after which a StatefulSet may lose PVCs: fewer replicas, or an autoscaler."""
 
     target: Target
+    """The object that the request writes: the StatefulSet, or its autoscaler."""
     stateful_set: Target
     new: JsonObject | None = None
     """The StatefulSet, if the request creates it. It may adopt existing PVCs."""
-    owned: Deletion | None = None
+    deletion: Deletion | None = None
     """Set if the update also gives an autoscaler a new owner, which counts as its deletion."""
     scales_to_zero: bool = False
 
@@ -132,7 +136,7 @@ class AccessRequest:
     """
 
     target: Target
-    change: Change
+    digests: Change
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,11 +177,9 @@ def classify_request(request: Request) -> Classified:
             f"Countersign has no rule for {request.kind}/{request.subresource}, so it should not have received this request. Ask your platform team to check its webhook configuration."
         )
     match request.operation:
-        case Operation.DELETE if request.group != GROUP:
-            return parse_deletion(request)
         case Operation.UPDATE if _is_plain_namespace_update(request):
             return _classify_namespace_update(request)
-        case Operation.UPDATE if request.group != GROUP:
+        case Operation.DELETE | Operation.UPDATE if request.group != GROUP:
             return parse_deletion(request)
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE if request.kind in CONFIG_KINDS:
             return _classify_config_write(request)
@@ -222,7 +224,7 @@ def parse_deletion(request: Request) -> Deletion | UnrecognizedRequest:
         protecting_namespace = get_string(old, *row.namespace_field_path)
     return Deletion(
         target=target,
-        change=Change(old=compute_deletion_digest(old)),
+        digests=Change(old=compute_deletion_digest(old)),
         labels=get_string_map(old, "metadata", "labels"),
         annotations=get_string_map(old, "metadata", "annotations"),
         protecting_namespace=protecting_namespace,
@@ -242,8 +244,8 @@ def _classify_namespace_update(
     after = get_string_map(new, "metadata", "labels")
     if before == after:
         return UnprotectedRequest()
-    change = _build_old_and_new_digests(old, new, generation=False)
-    return NamespaceRelabel(_build_target(request), change, before, after)
+    digests = _build_old_and_new_digests(old, new, generation=False)
+    return NamespaceRelabel(_build_target(request), digests, before, after)
 
 
 def _adds_owner_reference(request: Request) -> bool:
@@ -299,7 +301,7 @@ def _classify_stateful_set_scale_down(request: Request) -> StatefulSetShrink | U
     deletion = parse_deletion(request)
     if isinstance(deletion, UnrecognizedRequest):
         return deletion
-    return StatefulSetShrink(target, stateful_set, owned=deletion)
+    return StatefulSetShrink(target, stateful_set, deletion=deletion)
 
 
 def _classify_config_write(request: Request) -> ConfigResourceWrite | UnrecognizedRequest:
@@ -311,11 +313,11 @@ def _classify_config_write(request: Request) -> ConfigResourceWrite | Unrecogniz
                 return UnrecognizedRequest(
                     f"Creating {request.kind} requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
                 )
-            change = Change(new=compute_write_digest(new), lines=format_change_lines({}, new))
+            digests = Change(new=compute_write_digest(new), lines=format_change_lines({}, new))
         case Operation.UPDATE if old is not None and new is not None:
-            change = _build_old_and_new_digests(old, new, generation=True)
+            digests = _build_old_and_new_digests(old, new, generation=True)
         case Operation.DELETE if old is not None:
-            change = Change(
+            digests = Change(
                 old=compute_deletion_digest(old, generation=True),
                 lines=format_change_lines(old, {}),
             )
@@ -328,7 +330,7 @@ def _classify_config_write(request: Request) -> ConfigResourceWrite | Unrecogniz
         and not request.name
         and bool(get_string(new, "metadata", "generateName"))
     )
-    return ConfigResourceWrite(_build_target(request), change, request.operation, generated)
+    return ConfigResourceWrite(_build_target(request), digests, request.operation, generated)
 
 
 def _build_old_and_new_digests(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:
@@ -348,5 +350,5 @@ def _build_target(request: Request) -> Target:
         # For a Namespace, the API server sets the request's namespace to the object's own name
         # (requestinfo.go).
         namespace="" if request.kind == NAMESPACES else request.namespace,
-        uid=get_string(get_mapping(request.old_object, "metadata"), "uid"),
+        uid=request.target_uid,
     )

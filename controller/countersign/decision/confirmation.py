@@ -1,6 +1,7 @@
-"""Confirmations, with which a person allows their own request (docs/reference/decision-rules.md, Confirmations).
+"""Confirmations, with which a person allows their own request.
 
-The person touches a key, which an agent that uses their credentials cannot do.
+The person touches a key, which an agent that uses their credentials cannot do
+(docs/reference/decision-rules.md, Confirmations).
 
 It is not an approval. It counts only for the requester, and only if every environment that applies
 accepts confirmations. It never counts for an agent, a machine, or a change to our custom resources.
@@ -103,7 +104,7 @@ def find_valid_self_confirmation(
     snapshot: Snapshot,
     now: datetime,
 ) -> Vote | None:
-    """The earliest valid confirmation, or None."""
+    """The earliest valid confirmation by `reviewer`, the result of `find_confirmer_of_request`."""
     if reviewer is None:
         return None
     environments = tuple(environments)

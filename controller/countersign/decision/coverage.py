@@ -62,15 +62,16 @@ def find_environments_for_deletion(
     if isinstance(who, Human) and _is_undo_data(deletion):
         return _find_environments_for_undo_data(deletion, snapshot)
 
-    # Every environment protects data. Each one chooses which other kinds it protects.
-    # An unknown number of volumes (None) counts as data.
+    # Every environment protects data. Each one chooses which other kinds it protects. If counting
+    # gave no number of volumes, that counts as data. If nothing was counted yet, the live read
+    # counts before any allow.
     destroys_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
-    kinds = {kind}
-    if losses:
+    kinds = {kind}  # of the target, and of the workloads that are deleted with it
+    if losses is not None:
         kinds.update(each.kind for each in losses.workloads)
-    stops_workloads = not kinds.isdisjoint(RUNNING_KINDS) or (
-        kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(who, Agent)
-    )
+    stops_workloads = not kinds.isdisjoint(RUNNING_KINDS)
+    if kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(who, Agent):
+        stops_workloads = True  # Workloads may depend on a node, or on a class like StorageClass.
 
     def protects_kind(environment: ProtectedEnvironment) -> bool:
         if not kinds.isdisjoint(environment.resources):
@@ -128,7 +129,7 @@ def _find_namespaces_losing_data(
 ) -> list[Namespace]:
     """The namespaces whose data is deleted with a cluster-scoped target, and those that it owns."""
     names = {deletion.protecting_namespace}
-    if losses:
+    if losses is not None:
         names.update(losses.namespaces)
     return [
         each
@@ -198,7 +199,7 @@ def find_protected_cloud_accounts(
 def select_applicable_environments(
     environments: Environments, who: Actor, user: UserInfo
 ) -> ApplicableEnvironments:
-    """Select the environments that require approval from this requester, or list it in `except`."""
+    """Select the environments that require approval from this requester, or exempt it."""
     requiring = []
     excepted = []
     for environment in environments:

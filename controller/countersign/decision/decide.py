@@ -87,26 +87,23 @@ class DecisionFacts:
     @property
     def act(self) -> Act:
         """What reviewers have to approve."""
-        return Act(
-            self.snapshot.cluster.uid,
-            get_change_operation(self.change),
-            self.change.target,
-            self.scale_to_zero or self.change.change,
-            self.who.key,
-        )
+        change = self.change
+        digests = change.digests
+        if isinstance(change, Deletion) and change.scale_to_zero:
+            digests = change.scale_to_zero
+        operation = get_change_operation(change)
+        return Act(self.snapshot.cluster.uid, operation, change.target, digests, self.who.key)
 
     @property
-    def scale_to_zero(self) -> Change | None:
-        if isinstance(self.change, Deletion):
-            return self.change.scale_to_zero
-        return None
+    def is_scale_to_zero(self) -> bool:
+        return isinstance(self.change, Deletion) and self.change.scale_to_zero is not None
 
     @property
     def workload_deletion(self) -> Act | None:
         """For a scale to zero: the deletion of the same workload, whose approval covers it too."""
-        if self.scale_to_zero is None:
+        if not self.is_scale_to_zero:
             return None
-        return replace(self.act, operation=Operation.DELETE, change=self.change.change)
+        return replace(self.act, operation=Operation.DELETE, change=self.change.digests)
 
     @property
     def namespace_deletion(self) -> Act | None:
@@ -136,7 +133,7 @@ class _Round:
         if self.state.phase is not RequestPhase.USABLE:
             return False
         tally = self.state.tally
-        if tally.confirmation is not None:
+        if tally.confirmation is not None:  # It counts only if every environment accepts it.
             return True
         satisfied = {each.environment for each in tally.environments if each.has_enough_approvals}
         return all(each.meta.name in satisfied for each in environments)
@@ -177,7 +174,7 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
 
     # Rule 3: lockdown and break-glass
     lockdown = get_active_lockdown(facts.snapshot)
-    locked = _select_enforcing(applicable)
+    locked = _select_enforcing(applicable)  # Audit mode never denies, even in a lockdown.
     if lockdown and locked and isinstance(facts.who, Agent):
         return LockedDown(locked, lockdown=lockdown)
     if isinstance(facts.who, Human) and is_break_glass_active(facts.snapshot, facts.now):
@@ -214,12 +211,12 @@ def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> boo
     if not isinstance(facts.change, Deletion):
         return False
     check = OwnWorkCheck(
-        facts.change,
-        facts.created,
-        list_creator_names(facts.who, facts.user.username),
-        facts.now,
-        facts.losses.get(facts.change.target),
-        facts.snapshot,
+        deletion=facts.change,
+        created=facts.created,
+        creator_names=list_creator_names(facts.who, facts.user.username),
+        now=facts.now,
+        losses=facts.losses.get(facts.change.target),
+        snapshot=facts.snapshot,
     )
     return check.passes_in(environment)
 
@@ -304,7 +301,7 @@ def find_environments_requiring_approval(
         case AccessRequest():
             covering = find_environments_for_service_account_use(change.target.namespace, snapshot)
         case ConfigResourceWrite():
-            raise TypeError("settings have rules of their own")
+            raise TypeError("our custom resources have rules of their own")
         case _:
             assert_never(change)
     return select_applicable_environments(covering, who, user)
@@ -342,7 +339,7 @@ def find_latest_change_request(act_digest: str, snapshot: Snapshot) -> ChangeReq
 
 def get_permanent_losses(facts: DecisionFacts) -> Losses | None:
     """What the change would destroy permanently. None if that has not been counted yet."""
-    if not isinstance(facts.change, Deletion) or facts.scale_to_zero:
+    if not isinstance(facts.change, Deletion) or facts.is_scale_to_zero:
         return Losses(volumes=0, load_balancers=0)
     known = get_losses_known_without_counting(facts.change.target)
     if known is not None:

@@ -18,7 +18,7 @@ from countersign.api.digests import hash_canonical_json
 from countersign.decision.classify import Deletion
 from countersign.decision.request import Request
 from countersign.kube.document import Json, JsonObject, get_string_map
-from countersign.signatures.statement import MAX_LINES, format_change_lines
+from countersign.signatures.change_lines import MAX_LINES, format_change_lines
 
 _DELETES: Final = -1
 _NEUTRAL: Final = 0
@@ -53,7 +53,8 @@ def bind_deletion_to_triggers(
     consequences = list(dict.fromkeys(f"{row.tool} {row.consequence}." for row in triggers))
     lines = (" ".join(consequences[:_MAX_CONSEQUENCES]), *format_change_lines(before, after))
     digest = f"sha256:{hash_canonical_json(after)}"
-    return replace(deletion, change=replace(deletion.change, new=digest, lines=lines[:MAX_LINES]))
+    digests = replace(deletion.digests, new=digest, lines=lines[:MAX_LINES])
+    return replace(deletion, digests=digests)
 
 
 def _select_values(triggers: Iterable[DeletionTrigger], document: JsonObject | None) -> Json:

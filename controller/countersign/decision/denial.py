@@ -1,14 +1,17 @@
 """Builds denial messages: facts for agents, next steps for humans, and machine-readable causes.
 
-The first line and the last line must each make sense alone, because agents read `2>&1 | head -1`
-and `| tail -1`. A warning repeats the main point, because `helm uninstall` shows nothing else.
-While an agent's request is pending, only objects managed by Helm get that warning. A message covers
-only its own request, because we do not know what happened to other requests of the same command.
+Each message follows these rules:
 
-An eager agent runs every command that it reads. The message for agents therefore contains no
-command that approves, and suggests only changes that destroy nothing, such as annotating the
-agent's reason. An agent may also use a person's credentials, so the message for people first tells
-agents to stop. A denial never quotes a reviewer's comment.
+- Its first line and its last line each make sense alone, because agents read `2>&1 | head -1` and
+  `| tail -1`.
+- A warning repeats the main point, because `helm uninstall` shows nothing else. While the request
+  of an agent or a machine is pending, only objects managed by Helm get that warning.
+- It covers only its own request, because we do not know what happened to other requests of the
+  same command.
+- For agents, it contains no command that approves, and suggests only changes that destroy nothing.
+  An eager agent runs every command that it reads.
+- For people, it first tells agents to stop, because an agent may use a person's credentials.
+- It never quotes a reviewer's comment.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,7 +21,7 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.names import ANNOTATION_REASON, GROUP, MANUAL
-from countersign.api.protected_kinds import KINDS, NAMESPACES
+from countersign.api.protected_kinds import KINDS, get_affected_namespace
 from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, DenialAdvice
 from countersign.decision.follow_up import FollowUpBlock
@@ -32,13 +35,13 @@ from countersign.kube.words import format_truncated_list
 POLL_SECONDS: Final = 60
 _MAX_NAMES_LISTED: Final = 5
 _RESOURCE: Final = f"changerequests.{GROUP}"
-_NOT_DONE_LABELS: Final[Mapping[str, str]] = {
+_NOT_DONE_BY_OPERATION: Final[Mapping[str, str]] = {
     "DELETE": "Not deleted",
     "CREATE": "Not created",
     "CONNECT": "No access",
     "STOP": "Not scaled to zero",
 }
-_NOT_DONE: Final[Mapping[str, str]] = {
+_NOT_DONE_BY_VERB: Final[Mapping[str, str]] = {
     "delete": "Not deleted",
     "stop": "Not scaled to zero",
     "set to zero": "Not set to zero",
@@ -65,6 +68,7 @@ class DenialContext:
 
     who: Actor
     operation: str
+    """The admission request's operation, or "STOP" for a scale to zero."""
     target: Target
     cluster: str
 
@@ -74,7 +78,8 @@ class DenialContext:
 
     @property
     def not_done_message(self) -> str:
-        return f"{_NOT_DONE_LABELS.get(self.operation, 'Not changed')}: {self.target_description}"
+        not_done = _NOT_DONE_BY_OPERATION.get(self.operation, "Not changed")
+        return f"{not_done}: {self.target_description}"
 
 
 def deny_pending_approval(
@@ -154,9 +159,8 @@ class _PendingDenial:
         if self.state and len(self.state.tally.eligible) < self.state.tally.required:
             needs += f" {_TOO_FEW_REVIEWERS}"
         remaining = self.state.tally.remaining_reviewers if self.state else ()
-        able = (
-            f"Who can approve: {format_truncated_list(remaining, _MAX_NAMES_LISTED) or 'nobody'}."
-        )
+        reviewers = format_truncated_list(remaining, _MAX_NAMES_LISTED) or "nobody"
+        able = f"Who can approve: {reviewers}."
         return self._build(
             f"{self._opening} {_IF_AGENT} stop here: tell the person you work for, and try no workaround. "
             f"If you are a person, give this name to a reviewer. {self.context.not_done_message}.",
@@ -245,8 +249,7 @@ def deny_workaround_after_denial(
     The warning names no object, so that kubectl prints it only once for a whole command.
     """
     name = block.request.meta.name
-    target = block.request.target
-    namespace = target.name if target.kind == NAMESPACES else target.namespace
+    namespace = get_affected_namespace(block.request.target)
     rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
     if block.until is None:
         outcome = "Pending"
@@ -270,7 +273,7 @@ def deny_workaround_after_denial(
     answer = _build_denial(
         Reason.AFTER_REFUSAL,
         _build_causes(outcome, name, needs_human=True),
-        f"{opening} {_NOT_DONE[verb]}: {_format_kind_and_name(attempted)}{why}. {then}",
+        f"{opening} {_NOT_DONE_BY_VERB[verb]}: {_format_kind_and_name(attempted)}{why}. {then}",
     )
     gist = f"{opening} Stop and tell the person you work for. For now, {rule}."
     return replace(
@@ -421,15 +424,18 @@ def deny_invalid_resource(
 ) -> AdmissionAnswer:
     """The denial of one of our custom resources that is invalid.
 
+    For an Approval, `fault` is an `ApprovalFault`, and `signature` may be a `SignatureFault`.
     People write these by hand or with tools that show the error, so no extra warning is needed.
     """
-    causes = (("outcome", "Refused"), ("fault", fault), ("signature", signature))
+    causes = [("outcome", "Refused"), ("fault", fault)]
+    if signature:
+        causes.append(("signature", signature))
     return AdmissionAnswer(
         allowed=False,
         reason=Reason.INVALID,
         code=422 if fault == "Invalid" else 403,
         message=" ".join(errors),
-        causes=causes if signature else causes[:-1],
+        causes=tuple(causes),
     )
 
 
@@ -448,8 +454,9 @@ def deny_on_internal_error(message: str) -> AdmissionAnswer:
 
 
 def _format_kind_and_name(target: Target) -> str:
-    row = KINDS.get(target.kind)
-    kind = _KIND_NAMES.get(row.display_name, row.display_name) if row else target.resource
+    kind = target.resource
+    if row := KINDS.get(target.kind):
+        kind = _KIND_NAMES.get(row.display_name, row.display_name)
     name = f"{target.namespace}/{target.name}" if target.namespace else target.name
     return f'{kind} "{name}"'
 

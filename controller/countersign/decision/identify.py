@@ -84,9 +84,7 @@ _CLOUD_USERS: Final = (
     "service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com",
 )
 MACHINE_USERNAME_PATTERN: Final = f"^(?s:system:.*|{'|'.join(_CLOUD_USERS)})$"
-"""Matches the usernames of machines. The pattern is valid both in Python and in the API server's
-RE2.
-"""
+"""Matches the usernames of machines, both in Python and in the API server's RE2."""
 
 # Limits the cache, because agents may have a new username in each session
 _MAX_CACHED_USERNAMES: Final = 10_000
@@ -118,6 +116,7 @@ class Human:
 class Machine:
     username: str
     builtin: bool
+    """Whether it is one of Kubernetes' own controllers."""
 
     @property
     def key(self) -> str:
@@ -141,9 +140,9 @@ class ActorDirectory:
         "_by_namespace",
         "_by_username",
         "_globs",
+        "_identified",
         "_last",
-        "_named",
-        "_people",
+        "_reviewer_by_username",
     )
 
     def __init__(self, identities: Iterable[AgentIdentity], reviewers: Iterable[Reviewer]) -> None:
@@ -154,12 +153,12 @@ class ActorDirectory:
         for identity in identities:
             for subject in identity.subjects:
                 self._index_subject(identity, subject)
-        self._people = {
+        self._reviewer_by_username = {
             username: reviewer.meta.name
             for reviewer in reviewers
             for username in reviewer.usernames
         }
-        self._named: dict[str, Actor] = {}
+        self._identified: dict[str, Actor] = {}
         self._last: tuple[UserInfo, Actor] | None = None
 
     def _index_subject(self, identity: AgentIdentity, subject: Subject) -> None:
@@ -196,7 +195,7 @@ class ActorDirectory:
             return _build_agent(user, found)
         if is_machine_username(user.username):
             return Machine(user.username, user.username in BUILTIN_CONTROLLERS)
-        return Human(user.username, self._people.get(user.username, ""))
+        return Human(user.username, self._reviewer_by_username.get(user.username, ""))
 
     def _find_candidate_identities(self, user: UserInfo) -> Iterator[_Entry]:
         """The identities that may match this user."""
@@ -216,12 +215,12 @@ class ActorDirectory:
 
         Cached, because each count of approvals looks up everybody who may approve.
         """
-        known = self._named.get(username)
+        known = self._identified.get(username)
         if known is None:
-            if len(self._named) >= _MAX_CACHED_USERNAMES:
-                self._named.clear()
+            if len(self._identified) >= _MAX_CACHED_USERNAMES:
+                self._identified.clear()
             known = self._identify_uncached(UserInfo(username))
-            self._named[username] = known
+            self._identified[username] = known
         return known
 
 
@@ -294,9 +293,8 @@ def compile_glob(pattern: str, *, single_character_regex: str = ".") -> re.Patte
     if not others:
         return re.compile(first, re.DOTALL)
     *middle, last = others
-    return re.compile(
-        first + "".join(f"(?>.*?{part})" for part in middle if part) + ".*" + last, re.DOTALL
-    )
+    between = "".join(f"(?>.*?{part})" for part in middle if part)
+    return re.compile(first + between + ".*" + last, re.DOTALL)
 
 
 def _subject_name_matches(subject: Subject, user: UserInfo) -> bool:
@@ -356,6 +354,7 @@ def _format_matched_subject(username: str, identity: AgentIdentity, subject: Sub
 
 
 def _is_single_user_subject(subject: Subject) -> bool:
+    """Whether a match has a lasting username, as every ServiceAccount has, even one under `*`."""
     return subject.kind is SubjectKind.SERVICE_ACCOUNT or (
         subject.kind is SubjectKind.USER and not is_glob(subject.name)
     )
@@ -371,5 +370,5 @@ def _has_group_or_extra_condition(subject: Subject) -> bool:
 
 
 def _build_username_key(username: str) -> str:
-    """Quotes a username that looks like a list of subjects."""
+    """The username, quoted if it could be mistaken for the JSON list of `_build_agent_key`."""
     return json.dumps(username) if username.startswith(("[", '"')) else username

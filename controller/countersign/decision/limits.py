@@ -1,6 +1,7 @@
 """Limits how many change requests may be pending at once.
 
-The limits protect reviewers and the cluster from floods (docs/reference/decision-rules.md, Limits on pending requests).
+The limits protect reviewers and the cluster from floods
+(docs/reference/decision-rules.md, Limits on pending requests).
 
 Agents may create ServiceAccounts, so there are three limits: per requester, per AgentIdentity
 across all of its usernames, and for the whole cluster.
@@ -27,8 +28,9 @@ from countersign.decision.snapshot import Snapshot
 _IDENTITY_FACTOR: Final = 5
 _CLUSTER_FACTOR: Final = 50
 _OBSOLETE_FACTOR: Final = 10
-"""Requests that no longer need approval have their own limit, ten times as high, so that nobody can
-fill the cluster with them.
+"""Requests that no longer need approval count only towards a limit that is this much higher.
+
+It keeps anybody from filling the cluster with them.
 """
 
 
@@ -110,8 +112,7 @@ def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Colle
 
 
 def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
-    """Whether reviewers still have to decide on the change request."""
-    return (
-        request.meta.name not in snapshot.approvals
-        or evaluate_change_request(request, snapshot, now).phase is RequestPhase.PENDING
-    )
+    """Whether the change request counts as pending. One without any Approval always does."""
+    if request.meta.name not in snapshot.approvals:
+        return True
+    return evaluate_change_request(request, snapshot, now).phase is RequestPhase.PENDING

@@ -6,7 +6,13 @@ The operator shows these requests as expired. That allows nothing: if the webhoo
 change again, the same request becomes pending again.
 """
 
-from countersign.api.protected_kinds import ENVIRONMENTS, IDENTITIES, NAMESPACES, REVIEWERS
+from countersign.api.protected_kinds import (
+    ENVIRONMENTS,
+    IDENTITIES,
+    NAMESPACES,
+    REVIEWERS,
+    get_affected_namespace,
+)
 from countersign.api.types import ChangeRequest, Mode, ProtectedEnvironment
 from countersign.decision.classify import Deletion
 from countersign.decision.coverage import (
@@ -24,12 +30,12 @@ from countersign.decision.snapshot import Snapshot
 def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
     """Why the change no longer needs approval; "" if it still does, or if that is unclear."""
     target = request.target
-    settings = {
+    config = {
         REVIEWERS: snapshot.reviewers,
         IDENTITIES: snapshot.identities,
         ENVIRONMENTS: snapshot.environments,
     }
-    if request.operation == Operation.CREATE and target.name in settings.get(target.kind, ()):
+    if request.operation == Operation.CREATE and target.name in config.get(target.kind, ()):
         return f"{target.name} exists now"
     if target.namespace and target.namespace not in snapshot.namespaces:
         return f"the namespace {target.namespace} was deleted"
@@ -88,7 +94,8 @@ def _find_affected_environments(
 ) -> Environments:
     """The environments that the change would affect now.
 
-    Any change other than a namespace relabel is treated as the deletion of its target.
+    An update that does not scale to zero is a namespace relabel. Any other change to a stored
+    object, except to our custom resources, is treated as its deletion.
     """
     target = request.target
     if target.kind == ENVIRONMENTS:
@@ -110,12 +117,9 @@ def _find_affected_environments(
             for each in snapshot.covering.find_for_namespace(target.name, labels)
             if not each.selector.is_empty and _is_created_after_request(each, request)
         )
-    return find_environments_for_deletion(
-        Deletion(target, request.change, labels, {}, target.namespace),
-        snapshot,
-        who,
-        losses=None if request.is_scale_to_zero else request.losses,
-    )
+    deletion = Deletion(target, request.change, labels, {}, target.namespace)
+    losses = None if request.is_scale_to_zero else request.losses
+    return find_environments_for_deletion(deletion, snapshot, who, losses=losses)
 
 
 def _is_created_after_request(environment: ProtectedEnvironment, request: ChangeRequest) -> bool:
@@ -131,7 +135,7 @@ def _may_contain_target(
 
     An object without a namespace may be in every environment.
     """
-    name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
+    name = get_affected_namespace(request.target)
     namespace = snapshot.namespaces.get(name)
     return (
         namespace is None

@@ -1,7 +1,7 @@
-"""People and agents may delete what they recently created themselves (docs/reference/decision-rules.md, Own work).
+"""People and agents may delete what they recently created themselves.
 
 The API server records the creator on each object (policies/metadata.py), so a requester cannot
-falsely claim to be the creator.
+falsely claim to be the creator (docs/reference/decision-rules.md, Own work).
 """
 
 from collections.abc import Mapping
@@ -26,9 +26,7 @@ from countersign.decision.snapshot import Snapshot
 
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 NEVER_OWN: Final = "\0"
-"""A placeholder in `Losses.examples`, used instead of the creator for an object that is never own
-work.
-"""
+"""In `Losses.examples`, this replaces the creator of an object that is never own work."""
 
 
 def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
@@ -43,7 +41,7 @@ def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[
 
 
 def get_creator_of_target(deletion: Deletion) -> str:
-    """Like `get_creator`. A namespace needs no label, because its annotation is always validated."""
+    """Like `get_creator`. A namespace needs no label, since its annotation is always validated."""
     if deletion.kind == NAMESPACES:
         return deletion.annotations.get(ANNOTATION_CREATED_BY, "")
     return get_creator(deletion.target, deletion.labels, deletion.annotations)
@@ -60,13 +58,17 @@ def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
     An operator may copy it from a custom resource. Earlier versions wrote no `created-as`.
     """
     original = annotations.get(ANNOTATION_CREATED_AS, "")
-    return bool(original) and not f"{render_created_as(target)}/".startswith(f"{original}/")
+    if not original:
+        return False
+    # Compare by prefix, because `original` lacks the name if the API server generated that later.
+    return not f"{render_created_as(target)}/".startswith(f"{original}/")
 
 
 def list_creator_names(who: Actor, username: str) -> frozenset[str]:
     """The values of the creator annotation that stand for this requester.
 
-    A person and their agent may share a username, but not their own work.
+    A person and their agent may share a username, but not their own work. So on most kinds, a
+    person's name is recorded with `PERSON_PREFIX`.
     """
     if not username:
         return frozenset()
@@ -130,6 +132,7 @@ class OwnWorkCheck:
         return _is_recreated_after_approved_deletion(self.deletion.target, self.snapshot)
 
     def _are_losses_own(self, losses: Losses, environment: ProtectedEnvironment) -> bool:
+        """Where only data is protected, no volume is own work, and workloads do not matter."""
         if environment.protect is Protect.DATA:
             return losses.volumes == 0 and self._are_all_own(losses.data_creators)
         return losses.volumes is not None and self._are_all_own(losses.creators)
@@ -171,6 +174,7 @@ def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) ->
     as long as `ownWork` lasts.
     """
     namespace = snapshot.namespaces.get(target.namespace)
+    # The UIDs that the target and its namespace have now, by resource, namespace and name
     present = {
         ("namespaces", "", target.namespace): namespace.meta.uid if namespace else "",
         (target.resource, target.namespace, target.name): target.uid,
@@ -178,8 +182,10 @@ def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) ->
     for request in snapshot.requests.values():
         deleted = request.target
         present_uid = present.get((deleted.resource, deleted.namespace, deleted.name))
-        if request.operation != "DELETE" or present_uid in (None, deleted.uid):
+        is_replaced = present_uid is not None and present_uid != deleted.uid
+        if request.operation != "DELETE" or not is_replaced:
             continue
+        # One approval is enough here, even below the quorum: that only errs towards protection.
         approvals = snapshot.approvals.get(request.meta.name, ())
         if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
             return True

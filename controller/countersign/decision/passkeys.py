@@ -1,4 +1,7 @@
-"""Checks passkeys: only those created for this cluster's web UI are valid (docs/administration/set-up-web-ui.md)."""
+"""Checks passkeys: only those created for this cluster's web UI are valid.
+
+See docs/administration/set-up-web-ui.md.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,7 +23,7 @@ class WebUiConfig:
 
 
 def check_passkey_host(key: PublicKey, web_ui: WebUiConfig | None) -> str:
-    """Why this passkey is not valid for this cluster; "" if it is, or if the key is not a passkey."""
+    """Why this passkey is not valid for this cluster; "" if it is, or if the key is no passkey."""
     if not key.site:
         return ""
     if web_ui is None:
@@ -45,14 +48,10 @@ def validate_new_passkey(
     """
     if fault := check_passkey_host(public_key, web_ui):
         yield f"The key {reviewer_key.name!r} cannot be registered: {fault}"
-    elif (
-        web_ui is not None
-        and public_key.site
-        and (
-            reviewer_key.not_after is None
-            or reviewer_key.not_after > now + web_ui.max_passkey_lifetime
-        )
-    ):
+        return
+    if web_ui is None or not public_key.site:
+        return
+    if reviewer_key.not_after is None or reviewer_key.not_after > now + web_ui.max_passkey_lifetime:
         yield (
             f"The key {reviewer_key.name!r} is a passkey, which works without cluster credentials, so it must expire. "
             f"Set notAfter to a time within {render_duration(web_ui.max_passkey_lifetime)}, and renew it while this person still works with you."

@@ -1,6 +1,7 @@
-"""Indexes change requests by requester, sorted by expiry.
+"""Indexes change requests, so that finding the unexpired ones is fast.
 
-This makes counting the open ones fast.
+Each change request is in several queues: the whole cluster's, its requester's, and one for each of
+its AgentIdentities. A queue is sorted by expiry.
 """
 
 from bisect import bisect_left, bisect_right, insort

@@ -3,8 +3,8 @@
 The webhook decides by this rule, and the operator shows its result.
 
 The rule uses the current keys, reviewers, sponsors and environments. It also uses `required`,
-`sponsors`, `environments` and `losses` as recorded in the request (docs/reference/decision-rules.md, Counting
-approvals).
+`sponsors`, `environments` and `losses` as recorded in the request
+(docs/reference/decision-rules.md, Counting approvals).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +29,6 @@ from countersign.decision.votes import (
     ApprovalRefused,
     Vote,
     compute_rejection_digest,
-    uses_unregistered_human_username,
 )
 from countersign.kube.times import format_time
 
@@ -146,11 +145,11 @@ def evaluate_change_request(
         return end("its target object was changed")
     if request.undone:
         return end("the change was undone")
-    # A deletion's approval outlasts its first use: it names one UID, and a namespace's approval must
-    # go on covering its contents.
+    # A deletion's approval outlasts its first use: it names one UID, and a namespace's approval
+    # must go on covering its contents.
     if request.executed and request.operation != Operation.DELETE:
         return end("the change was made")
-    if losses is not None and losses.exceed_approved_losses(request.losses):
+    if losses is not None and losses.exceed(request.losses):
         return end("the deletion would now destroy more than was approved")
     if now >= request.expires_at:
         return end(f"it expired at {format_time(request.expires_at)}")
@@ -169,7 +168,7 @@ def count_approvals(
     environments: Iterable[ProtectedEnvironment] = (),
     who: Actor | None = None,
 ) -> ApprovalTally:
-    """Count the Approvals of a change request. The arguments are as for `evaluate_change_request`."""
+    """Count the Approvals of a change request. See `evaluate_change_request` for the arguments."""
     approvers = find_approvers(request, snapshot, environments, who)
     approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_get_creation_order)
 
@@ -177,8 +176,9 @@ def count_approvals(
     rejection, invalid_rejections = _find_rejection(approvals, approvers, now)
     votes, invalid_approvals = _collect_votes(approvals[:MAX_APPROVALS], approvers, now)
 
-    # 2. Each environment needs its own quorum, and the request the number that it has recorded.
-    extra = int(_needs_extra_approval(request, snapshot, who))
+    # 2. Each environment needs its own quorum. The total never falls below `request.required`,
+    # which reviewers have read. But it can rise, as when the requester's Reviewer is removed.
+    extra = int(needs_extra_approval(request.requester, snapshot, who))
     tallies = tuple(_count_for(each, votes, approvers, extra) for each in approvers.environments)
     required = max([request.required, *(each.required for each in tallies)])
     quorum_at = _find_quorum_time(votes, required, tallies)
@@ -273,21 +273,25 @@ def _collect_votes(
     return tuple(votes.values()), invalid
 
 
-def _needs_extra_approval(request: ChangeRequest, snapshot: Snapshot, who: Actor | None) -> bool:
-    """Whether the requester is a machine, or uses a username that no Reviewer has.
+def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:
+    """Whether one of the approvers might be behind the request without our knowing (invariant 3).
 
-    The person behind such an account, for example a shared admin account, might be one of the
-    approvers (invariant 3). The request's `required` includes the extra approval as of its opening.
-    This asks again, because the requester's Reviewer may have been removed since.
+    That is so for a machine, and for a person's username that no Reviewer has, such as a shared
+    admin account. It does not matter whether that person or their agent uses the username.
+
+    `who` sends the admission request now, and is None outside of a decision.
     """
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return True
-    requester = request.requester
-    if not requester.agents:
-        return not any(requester.username in each.usernames for each in snapshot.reviewers.values())
-    if isinstance(who, Agent):
-        requester = Requester(who.username, who.key, sponsors=who.sponsors)
-    return uses_unregistered_human_username(requester, snapshot)
+    username = requester.username
+    if requester.agents:
+        sponsors = requester.sponsors
+        if isinstance(who, Agent):
+            username = who.username
+            sponsors = who.sponsors
+        if username not in sponsors:  # The agent has a username of its own.
+            return False
+    return not any(username in each.usernames for each in snapshot.reviewers.values())
 
 
 def _count_for(

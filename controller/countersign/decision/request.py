@@ -41,8 +41,9 @@ class Request:
     old_object: JsonObject | None
     dry_run: bool
     is_revocation: bool = False
-    """Whether the API server sent it as a rejection or as the removal of a key, which it would also
-    allow without an answer (policies/revocations.py).
+    """Whether the API server sent it as a rejection, or as the removal of a key.
+
+    It would also allow these without an answer (policies/revocations.py).
     """
 
     @property

@@ -32,12 +32,14 @@ def bind_workload_deletion(
     1. If this requester has asked for the deletion before, it gets that request's digest, so that a
        changed replica count does not make a new act.
     2. If the request only scales to zero, it also gets the digests of that act, in `scale_to_zero`.
+
+    Any other deletion is returned unchanged.
     """
     live = request.old_object
     if live is None or deletion.kind not in SCALABLE_KINDS or deletion.is_triggered:
         return deletion
     count = get_replica_count(live)
-    change = Change(compute_deletion_digest(live), replicas=count)
+    digests = Change(compute_deletion_digest(live), replicas=count)
     queue = build_requester_queue_key(requester_key)
     for earlier in reversed(snapshot.queues.list_unexpired(queue, now)):
         if (
@@ -46,7 +48,7 @@ def bind_workload_deletion(
             and earlier.target.uid == deletion.target.uid
             and matches_live_target(earlier, live)
         ):
-            change = replace(earlier.change, lines=())
+            digests = replace(earlier.change, lines=())
             break
     scale_to_zero = None
     if is_only_scale_to_zero(request):
@@ -55,7 +57,7 @@ def bind_workload_deletion(
             new=_ZERO_REPLICAS_DIGEST,
             lines=(f"spec.replicas: {count} -> 0",),
         )
-    return replace(deletion, change=change, scale_to_zero=scale_to_zero)
+    return replace(deletion, digests=digests, scale_to_zero=scale_to_zero)
 
 
 def matches_live_target(request: ChangeRequest, live: JsonObject) -> bool:

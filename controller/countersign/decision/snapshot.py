@@ -71,7 +71,7 @@ class Snapshot:
     approvals: Mapping[str, Sequence[Approval]] = field(default_factory=dict)
     """The approvals, by the name of their change request."""
     queues: RequestQueues = field(default_factory=RequestQueues)
-    """The change requests, indexed by requester."""
+    """The change requests, indexed by requester and by AgentIdentity."""
     namespaces: Mapping[str, Namespace] = field(default_factory=dict)
     web_ui: WebUiConfig | None = None
     directory: ActorDirectory = field(init=False, repr=False, compare=False)

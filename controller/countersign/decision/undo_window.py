@@ -1,6 +1,7 @@
-"""How long Countersign retains what a deletion destroys (docs/reference/decision-rules.md, Retention of deleted data).
+"""How long Countersign retains what a deletion destroys.
 
-The operator retains the data, and the webhook allows the deletion only after that.
+The operator retains the data, and the webhook allows the deletion only after that
+(docs/reference/decision-rules.md, Retention of deleted data).
 """
 
 from collections.abc import Iterable
@@ -8,7 +9,7 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.api.data_owners import GITOPS_KINDS
-from countersign.api.protected_kinds import KINDS, NAMESPACES, RUNNING_KINDS
+from countersign.api.protected_kinds import KINDS, RUNNING_KINDS, get_affected_namespace
 from countersign.api.types import (
     ChangeRequest,
     GroupResource,
@@ -42,7 +43,7 @@ Countersign cannot retain this data.
 
 def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
     """The longest `keepDeleted` of the environments that require approval for the change."""
-    name = request.target.name if request.target.kind == NAMESPACES else request.target.namespace
+    name = get_affected_namespace(request.target)
     namespace = snapshot.namespaces.get(name)
     who = identify_requester(request, snapshot)
 
@@ -90,4 +91,7 @@ def has_cascading_deletions(kind: GroupResource) -> bool:
     That is unnecessary for workloads: their dependents are recreated, except PVCs, which the
     deletion record contains.
     """
-    return kind not in RUNNING_KINDS and (kind not in KINDS or KINDS[kind].losses is None)
+    if kind in RUNNING_KINDS:
+        return False
+    # A kind with fixed losses, such as a PVC, owns nothing that must be restored.
+    return kind not in KINDS or KINDS[kind].losses is None

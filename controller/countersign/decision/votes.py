@@ -1,7 +1,7 @@
 """Checks who created an Approval, and whether its signature is its reviewer's.
 
-The keys that are registered now apply (docs/reference/signature-format.md). `approvers.py` checks who may approve,
-and `quorum.py` counts the votes.
+The keys that are registered now apply (docs/reference/signature-format.md). `approvers.py` checks
+who may approve, and `quorum.py` counts the votes.
 """
 
 from collections.abc import Iterable
@@ -13,7 +13,7 @@ from hashlib import sha256
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.types import Approval, ChangeRequest, Requester, Reviewer, ReviewerKey
+from countersign.api.types import Approval, ChangeRequest, Reviewer, ReviewerKey
 from countersign.api.usernames import casefold_username
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.passkeys import WebUiConfig, check_passkey_host
@@ -268,14 +268,3 @@ def try_parse_public_key(line: str) -> PublicKey | None:
         return parse_public_key(line)
     except InvalidKeyError:
         return None
-
-
-def uses_unregistered_human_username(requester: Requester, snapshot: Snapshot) -> bool:
-    """Whether an agent uses its sponsor's username, and no Reviewer has that username.
-
-    The account might then belong to an approver, just as if that human had made the request.
-    """
-    name = requester.username
-    return name in requester.sponsors and not any(
-        name in reviewer.usernames for reviewer in snapshot.reviewers.values()
-    )

@@ -1,6 +1,6 @@
 """Reads decision logs, and formats them for users.
 
-`verify_log` in record.py checks whether a log is complete.
+`verify_log` in verification.py checks whether a log is complete.
 """
 
 from collections.abc import Callable, Iterable, Iterator

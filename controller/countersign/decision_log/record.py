@@ -2,7 +2,8 @@
 
 A line is one JSON object. Its `hash` is the sha256 of the canonical JSON (kube/document.py) of
 all other fields. One of these is `prev`, the hash of the previous record. A log therefore still
-verifies after a log collector has changed white space, the order of fields, or the order of lines.
+verifies (verification.py) after a log collector has changed white space, the order of fields, or
+the order of lines.
 
 A hash chain cannot show that its end, or a whole process, is missing. Witnesses, which are log
 positions stored outside the log, can show that (witnesses.py).
@@ -10,17 +11,14 @@ positions stored outside the log, can show that (witnesses.py).
 
 import hashlib
 import json
-import re
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.response import AdmissionAnswer
-from countersign.decision_log.collector_formats import ExtractedRecord, extract_records
-from countersign.kube.document import ExactNumber, Json, render_canonical_json
 from countersign.kube.times import render_time_microseconds
 
 
@@ -41,13 +39,6 @@ _USER_EXTRA_PREFIX: Final = "authentication.kubernetes.io/"
 _SERVICE_ACCOUNT_PREFIX: Final = "system:serviceaccount:"
 
 _MAX_TEXT_LENGTH: Final = 4096
-
-_CHAIN_FIELDS_PATTERN: Final = re.compile(
-    r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*"replica":"(?P<replica>[^"\\]+)".*"seq":(?P<seq>\d+),'
-)
-_EMPTY_HASH: Final = "0" * 64
-_DURATION_FIELDS: Final = ("milliseconds", "seconds")
-_MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integers exactly
 
 
 def build_decision_record(
@@ -131,12 +122,14 @@ def build_process_start_record(*, now: datetime, version: str) -> dict[str, obje
 
 @dataclass(frozen=True, slots=True)
 class ChainHead:
-    """The current end of one process's hash chain. `process` is unique for one run of one replica."""
+    """The current end of one process's hash chain. Each run of a replica is another `process`."""
 
     replica: str
     process: str
     seq: int = 0
+    """The sequence number of the next record."""
     head: str = ""
+    """The hash of the last record."""
 
     @property
     def position(self) -> str:
@@ -158,184 +151,3 @@ class ChainHead:
         # The hash becomes the last field, before the closing brace.
         line = f'{body[:-1]},"hash":"{digest}"}}'
         return line, ChainHead(self.replica, self.process, self.seq + 1, digest)
-
-
-@dataclass(slots=True)
-class HashChain:
-    """The records of one process that were read so far, in any order."""
-
-    awaited: dict[int, tuple[str, int]] = field(default_factory=dict)
-    """By the sequence number of a record not read yet: its successor's `prev` and log position."""
-    ends: set[int] = field(default_factory=set)
-    """The sequence numbers of records whose successor was not read yet."""
-    # The record hashes are packed 16 to a bytearray, because a dict of single hashes takes five
-    # times the memory.
-    _pages: dict[int, bytearray] = field(default_factory=dict)
-
-    @property
-    def first_seq(self) -> int:
-        """The sequence number of the oldest record.
-
-        If it is not 0, older records are missing, for example after log rotation.
-        """
-        return min(self.awaited) + 1
-
-    @property
-    def last_seq(self) -> int:
-        return max(self.ends)
-
-    def get_hash(self, seq: int) -> str:
-        """The hash of a record; "" if it was not read yet."""
-        page = self._pages.get(seq >> 4, b"")
-        start = (seq & 15) * 32
-        return page[start : start + 32].hex().replace(_EMPTY_HASH, "")
-
-    def add_record(self, seq: int, previous_hash: str, record_hash: str, log_position: int) -> bool:
-        """Adds a record. Returns whether its hashes match those of its predecessor and successor."""
-        page = self._pages.setdefault(seq >> 4, bytearray(16 * 32))
-        start = (seq & 15) * 32
-        page[start : start + 32] = bytes.fromhex(record_hash)
-        before = self.get_hash(seq - 1)
-        if before:
-            self.ends.remove(seq - 1)
-        else:
-            self.awaited[seq - 1] = previous_hash, log_position
-        if not self.get_hash(seq + 1):
-            self.ends.add(seq)
-        follows = previous_hash == before or (not before and seq > 0)
-        expected_hash, _ = self.awaited.pop(seq, (record_hash, 0))
-        return follows and record_hash == expected_hash
-
-
-@dataclass(slots=True)
-class LogVerification:
-    faults: dict[int, str] = field(default_factory=dict)
-    """Error messages, by the position of the record in the log (1, 2, …)."""
-    records: int = 0
-    repeated: int = 0
-    """The number of duplicate records. Log collectors resend some after a failure."""
-    added: set[str] = field(default_factory=set)
-    """Fields that log collectors have added to records. No hash covers them."""
-    chains: dict[str, HashChain] = field(default_factory=dict)
-    """The hash chains, keyed by REPLICA/PROCESS."""
-
-
-def verify_log(log_entries: Iterable[str]) -> LogVerification:
-    """Verifies the records of any number of processes, in any order.
-
-    A chain may lack its first records (a rotated log), but must have no gaps.
-
-    Raises NoRecordError.
-    """
-    result = LogVerification()
-    changed: set[str] = set()  # the hashes that changed records state
-
-    def add_error(message: str) -> None:
-        if message:
-            result.faults[result.records] = message
-
-    def verify_unmodified_line(line: str) -> bool:
-        """Whether an unchanged line has the right hash.
-
-        Such a line needs no parsing, since quotes in text from agents are escaped.
-        """
-        body, _, stated = line.rstrip("\r\n").rpartition(',"hash":"')
-        link = _CHAIN_FIELDS_PATTERN.search(body)
-        if not link or stated != _compute_sha256(body + "}") + '"}':
-            return False
-        result.records += 1
-        process = f"{link['replica']}/{link['process']}"
-        add_error(_check_chain_link(result, process, int(link["seq"]), link["prev"], stated[:-2]))
-        return True
-
-    for found in extract_records(log_entries, verify_unmodified_line):
-        result.records += 1
-        result.added.update(found.added)
-        add_error(_check_record(found, result, changed))
-    for name, chain in result.chains.items():
-        result.faults |= _find_chain_gaps(name, chain, changed)
-    return result
-
-
-def _check_record(record: ExtractedRecord, verification: LogVerification, changed: set[str]) -> str:
-    """Returns what is wrong with a record, or "" if it is valid."""
-    members = record.members
-    if type(members.get("seq")) is ExactNumber:
-        members = _normalize_numbers(members)
-    if record.fault:
-        return f"A record {record.fault}. It begins with {record.text[:60]}"
-    for key, kind in (
-        ("replica", str),
-        ("process", str),
-        ("seq", int),
-        ("prev", str),
-        ("hash", str),
-    ):
-        if type(members.get(key)) is not kind:
-            return f"A record lacks {key!r}. It begins with {render_canonical_json(members)[:60]}"
-    process = f"{members['replica']}/{members['process']}"
-    stated = members["hash"]
-    if has_valid_hash(members):
-        return _check_chain_link(verification, process, members["seq"], members["prev"], stated)
-    changed.add(stated)
-    return f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states."
-
-
-def _check_chain_link(
-    verification: LogVerification, process: str, seq: int, previous_hash: str, stated_hash: str
-) -> str:
-    """Adds a record to its hash chain. Returns why it does not fit there, or "" if it does."""
-    chain = verification.chains.setdefault(process, HashChain())
-    if known := chain.get_hash(seq):
-        if known != stated_hash:
-            return f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
-        verification.repeated += 1
-        return ""
-    if not chain.add_record(seq, previous_hash, stated_hash, verification.records):
-        return f"Record {seq} of {process} breaks the hash chain with the record before or after it: one of them was changed or replaced."
-    return ""
-
-
-def _find_chain_gaps(
-    process: str, chain: HashChain, changed: set[str]
-) -> Iterator[tuple[int, str]]:
-    """Yields an error message for each gap, with the log position of the record after it.
-
-    A modified record is not reported as a gap as well.
-    """
-    for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
-        first = end + 1
-        last_hash, position = chain.awaited[last]
-        if last_hash in changed:
-            continue
-        if first == last:
-            yield position, f"Record {first} of {process} is missing."
-        else:
-            yield position, f"Records {first} to {last} of {process} are missing."
-
-
-def has_valid_hash(record_fields: Json) -> bool:
-    """Whether a record's content matches its `hash` field.
-
-    A log collector may have written 12.0 as 12, or 12 as 12.0.
-    """
-    body = {key: value for key, value in record_fields.items() if key != "hash"}
-    return record_fields["hash"] in (
-        _compute_sha256(render_canonical_json(body)),
-        _compute_sha256(render_canonical_json(_normalize_numbers(body))),
-    )
-
-
-def _compute_sha256(text: str) -> str:
-    return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
-
-
-def _normalize_numbers(value: Any, key: str = "") -> Any:
-    """The value with its numbers in the webhook's form: only durations have a fraction, always."""
-    if isinstance(value, dict):
-        return {name: _normalize_numbers(item, name) for name, item in value.items()}
-    if type(value) not in (int, ExactNumber) or abs(value) > _MAX_EXACT_INTEGER:
-        return value
-    if key in _DURATION_FIELDS:
-        return float(value)
-    return int(value) if value == int(value) else value

@@ -11,7 +11,7 @@ to set annotations`.
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from countersign.decision_log.record import HashChain
+from countersign.decision_log.verification import HashChain
 
 
 class Witness(NamedTuple):

@@ -11,7 +11,7 @@ from countersign.presentation.request_view import RequestView
 
 TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 """Matches a truncated line of a change, and the line that replaces omitted lines
-(signatures/statement.py).
+(signatures/change_lines.py).
 """
 
 _CONFIRMING_KEY: Final = re.compile(

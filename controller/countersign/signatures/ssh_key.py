@@ -37,8 +37,7 @@ _MISTAKES: Final[Mapping[str, str]] = {
     "-+ ?BEGIN PGP": "this is a PGP key, and only SSH keys are supported",
     "-+ ?BEGIN": "it is in another format, and `ssh-keygen -i -f FILE` prints the line (of a PEM file with -m PKCS8)",
 }
-"""Patterns for text that people commonly paste instead of a public key, each with an explanation.
-"""
+"""Patterns for what people commonly paste instead of a public key, each with an explanation."""
 
 
 class KeyFault(StrEnum):
@@ -71,9 +70,7 @@ class PublicKey:
     This is not verified, since there is no attestation.
     """
     site: str = ""
-    """For a passkey, the host that it belongs to; otherwise empty. Passkeys can be synced to other
-    devices.
-    """
+    """For a passkey, its host; otherwise empty. A passkey can be synced, unlike `hardware`."""
 
     @property
     def requires_touch(self) -> bool:

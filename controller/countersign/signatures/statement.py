@@ -4,27 +4,18 @@ docs/reference/signature-format.md specifies them. Existing signatures cannot be
 change what this module computes for a given input.
 """
 
-import hashlib
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
-from countersign.api.digests import _has_countersign_prefix, hash_canonical_json
+from countersign.api.digests import hash_canonical_json
 from countersign.api.names import SIGNED_API_VERSION
 from countersign.api.protected_kinds import KINDS
-from countersign.api.types import Change, ChangeRequest, OwnedWorkload, Target
-from countersign.kube.document import JsonObject, get_mapping, get_string, render_canonical_json
-from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
-
-MAX_LINES: Final = 20
-
-# the maximum line length: enough for two key fingerprints with their dates, and the longest key
-# name
-MAX_LINE: Final = 240
+from countersign.api.types import Change, ChangeRequest, Target
 
 _NAME_DIGEST_LENGTHS: Final = (8, 16, 32, 64)
 
@@ -81,7 +72,8 @@ class Act:
         target = self.target
         kind = _KIND_NAMES.get(target.resource, target.resource)
         words = "-".join(filter(None, (self.operation, kind, target.namespace, target.name)))
-        readable = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_MAX_NAME_PREFIX_LENGTH].strip("-")
+        readable = re.sub(r"[^a-z0-9]+", "-", words.lower())
+        readable = readable[:_MAX_NAME_PREFIX_LENGTH].strip("-")
         digest = hash_canonical_json([self.digest, round_number])
         for digits in _NAME_DIGEST_LENGTHS:
             yield f"{readable}-{digest[:digits]}"
@@ -95,62 +87,6 @@ def compute_act_digest(request: ChangeRequest) -> str:
 def list_request_names(request: ChangeRequest) -> Iterator[str]:
     """The names that this change request may have."""
     return Act.from_request(request).list_request_names(request.round)
-
-
-def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
-    """Return a human-readable diff with one `path: old -> new` per line.
-
-    It is limited to 20 lines of 240 characters, plus a count of the omitted lines.
-
-    Changes that affect protection come first, so that a long list of labels or names cannot hide a
-    new key.
-    """
-    before = dict(_iter_leaf_fields(_select_displayed_fields(old)))
-    after = dict(_iter_leaf_fields(_select_displayed_fields(new)))
-    lines = {
-        path: _format_field_diff(
-            ".".join(path), before.get(path, _ABSENT), after.get(path, _ABSENT)
-        )
-        for path in before.keys() | after.keys()
-        if _format_field_at_path(before, path) != _format_field_at_path(after, path)
-    }
-
-    def compute_sort_key(path: tuple[str, ...]) -> tuple[object, ...]:
-        return (
-            path[0] != "spec",
-            len(lines[path]) > 1,
-            "annotations" in path[:2],
-            len(path),
-            path not in after,
-            path,
-        )
-
-    return _limit_line_count(
-        [line for path in sorted(lines, key=compute_sort_key) for line in lines[path]]
-    )
-
-
-def format_owned_object_lines(
-    pvc_names: Sequence[str], workloads: Sequence[OwnedWorkload]
-) -> tuple[str, ...]:
-    """Return a human-readable line for each object that is deleted with the target."""
-    names = [f"claim {name}" for name in pvc_names]
-    names += [f"{each.kind} {each.namespace}/{each.name}" for each in workloads]
-    return _limit_line_count([_join_and_truncate(name, ": ", "deleted with it") for name in names])
-
-
-def format_value_lines(values: Sequence[tuple[str, Any]]) -> tuple[str, ...]:
-    """Return a human-readable `name: value` line for each pair."""
-    return _limit_line_count(
-        [_join_and_truncate(name, ": ", render_canonical_json(value)) for name, value in values]
-    )
-
-
-def _limit_line_count(lines: Sequence[str]) -> tuple[str, ...]:
-    listed = list(lines[:MAX_LINES])
-    if len(lines) > MAX_LINES:
-        listed.append(f"and {len(lines) - MAX_LINES} more lines")
-    return tuple(listed)
 
 
 def render_text_to_sign(request: ChangeRequest) -> str:
@@ -209,146 +145,5 @@ def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]
 
 
 def _to_printable_json(value: object) -> str:
+    """`json.dumps` escapes every character that is not printable ASCII, except DEL."""
     return json.dumps(value).replace("\x7f", "\\u007f")
-
-
-_LAST_APPLIED_ANNOTATIONS: Final = (
-    "kubectl.kubernetes.io/last-applied-configuration",
-    "kapp.k14s.io/original",
-    "objectset.rio.cattle.io/applied",
-)
-"""Annotations in which kubectl, Argo CD, kapp and Fleet store a copy of the whole object.
-
-The digest covers them, but they are too long to show in a diff line.
-"""
-
-
-def _select_displayed_fields(obj: JsonObject) -> dict[str, Any]:
-    """Return the parts of an object that the diff shows.
-
-    Countersign's own labels and annotations are omitted, since the digest does not cover them.
-    """
-    metadata = {
-        key: value
-        for key, value in get_mapping(obj, "metadata").items()
-        if key in ("finalizers", "ownerReferences")
-    }
-    for metadata_key in ("labels", "annotations"):
-        hidden = _LAST_APPLIED_ANNOTATIONS if metadata_key == "annotations" else ()
-        remaining = {
-            key: value
-            for key, value in get_mapping(obj, "metadata", metadata_key).items()
-            if not _has_countersign_prefix(key) and key not in hidden
-        }
-        if remaining:
-            metadata[metadata_key] = remaining
-    return {
-        key: value
-        for key, value in obj.items()
-        if key not in ("status", "metadata", "apiVersion", "kind")
-    } | {"metadata": metadata}
-
-
-class _DisplayText(str):
-    """A string that is shown to reviewers as it is, without JSON quoting."""
-
-    __slots__ = ()
-
-
-_ABSENT: Final = _DisplayText("absent")
-
-
-def _iter_leaf_fields(
-    value: Any, path: tuple[str, ...] = ()
-) -> Iterator[tuple[tuple[str, ...], Any]]:
-    if path in (("spec", "keys"), ("spec", "confirmingKeys")):
-        value = _summarize_reviewer_keys(value)
-    if isinstance(value, Mapping) and (value or path == ("metadata",)):
-        for key in value:
-            yield from _iter_leaf_fields(
-                value[key],
-                (*path, key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else json.dumps(key)),
-            )
-    else:
-        yield path, value
-
-
-def _summarize_reviewer_keys(keys: Any) -> Any:
-    """Map a Reviewer's keys from name to fingerprint, so that the approver sees both."""
-    if not isinstance(keys, list | tuple) or not all(
-        get_string(key, "name") and get_string(key, "publicKey") for key in keys
-    ):
-        # only a forged AdmissionReview gets here, since the API server validates the schema first
-        return keys
-    return {
-        key["name"]: _DisplayText(
-            _format_key_fingerprint(key["publicKey"]) + _format_key_expiry(key)
-        )
-        for key in keys
-    }
-
-
-def _format_key_fingerprint(public_key: str) -> str:
-    try:
-        return parse_public_key(public_key).fingerprint
-    except InvalidKeyError:
-        return render_canonical_json(public_key)
-
-
-def _format_key_expiry(key: JsonObject) -> str:
-    return f" until {render_canonical_json(key['notAfter'])}" if "notAfter" in key else ""
-
-
-def _format_field_at_path(leaves: Mapping[tuple[str, ...], Any], path: tuple[str, ...]) -> str:
-    return _format_field_value(leaves.get(path, _ABSENT))
-
-
-def _format_field_value(value: Any) -> str:
-    return str(value) if isinstance(value, _DisplayText) else render_canonical_json(value)
-
-
-def _format_field_diff(path: str, before: Any, after: Any) -> Sequence[str]:
-    """Return the diff lines for one field.
-
-    For a long list, only added and removed items are shown. In the spec, each of them gets its own
-    line, so that reviewers can read every exception.
-    """
-    old = _format_field_value(before)
-    new = _format_field_value(after)
-    if (
-        isinstance(before, list | tuple)
-        and isinstance(after, list | tuple)
-        and len(path) + len(old) + len(new) > MAX_LINE - 10
-    ):
-        added = [item for item in after if item not in before]
-        removed = [item for item in before if item not in after]
-        if added or removed:
-            left = f"{path}: added {render_canonical_json(added)}"
-            right = f"removed {render_canonical_json(removed)}"
-            if len(left) + len(right) + 2 <= MAX_LINE or not path.startswith("spec."):
-                return [_join_and_truncate(left, ", ", right)]
-            each = [("added", item) for item in added] + [("removed", item) for item in removed]
-            return [
-                _join_and_truncate(f"{path}: ", f"{what} ", render_canonical_json(item))
-                for what, item in each
-            ]
-    return [_join_and_truncate(f"{path}: {old}", " -> ", new)]
-
-
-def _join_and_truncate(left: str, separator: str, right: str) -> str:
-    """Join both sides into a line.
-
-    If it is too long, shorten both sides and append a digest of the full line.
-    """
-    line = f"{left}{separator}{right}"
-    if len(line) <= MAX_LINE:
-        return line
-    end = f" (cut, {hashlib.sha256(line.encode()).hexdigest()[:8]})"
-    available_length = MAX_LINE - len(separator) - len(end)
-    remaining = max(available_length // 2, available_length - len(right))
-    left = _truncate_with_ellipsis(left, remaining)
-    return f"{left}{separator}{_truncate_with_ellipsis(right, available_length - len(left))}{end}"
-
-
-def _truncate_with_ellipsis(value: str, length: int) -> str:
-    return value if len(value) <= length else f"{value[: length - 3]}..."

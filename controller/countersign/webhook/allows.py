@@ -50,7 +50,7 @@ async def answer_allow(
     """Returns a denial instead if the object is invalid, or if data would be permanently lost."""
     facts = evaluation.facts
     if evaluation.live_read is None:  # invariant 6
-        raise CannotDecideError("an allow without a live look")
+        raise CannotDecideError("the decision was not confirmed by a live read.")
     if evaluation.findings.errors:
         return deny_invalid_custom_resource(admission.request, evaluation)
     if verdict.reason in _DESPITE_PROTECTION:

@@ -49,7 +49,7 @@ class RecentApprovals:
 async def validate_approval(
     admission: Admission, approval: Approval, recent: RecentApprovals
 ) -> AdmissionAnswer:
-    """Allow an Approval that is valid after a live read, and add its change request to `recent`."""
+    """Allow an Approval if it is valid after a live read, and note its request in `recent`."""
     request = admission.request
     name = approval.change_request
     live_read = await admission.read_live(LiveReadQuery(requests=(name,)))
@@ -95,7 +95,6 @@ async def _check_target_unchanged(admission: Admission, change_request: ChangeRe
     try:
         live = await admission.read_target(change_request.target)
     except CannotDecideError:
-        # accept the Approval: the webhook checks again that the object is unchanged when it
-        # decides on the deletion
+        # Accept the Approval. The act's digest covers the target, so it allows no changed one.
         return
     check_target_unchanged(change_request, live)

@@ -29,8 +29,8 @@ class ApiChangeRequestStore:
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
         """Create the change request, or return False if its name is taken.
 
-        Raises CannotDecideError, or MalformedObjectError if the schema can never accept it (for example, because a
-        name is too long).
+        Raises CannotDecideError, or MalformedObjectError if the schema can never accept it (for
+        example, because a name is too long).
         """
         body = render_change_request(request)
         body["metadata"].setdefault("annotations", {})[ANNOTATION_LOG] = self._position()

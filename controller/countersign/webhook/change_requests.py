@@ -1,8 +1,8 @@
 """Creates the change request for a denied change.
 
 Several replicas may try at once, but each act gets only one change request per round
-(docs/reference/decision-rules.md, Rounds). No lock is needed: the name is derived from the act and the round, so the
-API server accepts the first attempt, and the others read what it created.
+(docs/reference/decision-rules.md, Rounds). No lock is needed: the name is derived from the act and
+the round, so the API server accepts the first attempt, and the others read what it created.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
 from countersign.api.types import (
+    UNKNOWN_LOSSES,
     ChangeRequest,
     Losses,
     Meta,
@@ -25,14 +26,14 @@ from countersign.decision.limits import (
     ReachedLimit,
     find_reached_pending_request_limit,
 )
+from countersign.decision.quorum import needs_extra_approval
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import NeedsChangeRequest, Unapproved
-from countersign.decision.votes import uses_unregistered_human_username
 from countersign.kube.document import get_string, get_uid
 from countersign.kube.errors import CannotDecideError
+from countersign.signatures.change_lines import format_owned_object_lines
 from countersign.signatures.statement import (
     compute_act_digest,
-    format_owned_object_lines,
     list_request_names,
     render_text_to_sign,
 )
@@ -99,8 +100,8 @@ class ChangeRequestOpener:
         self._prune_recent_requests(facts)
         own_key = (facts.act.digest, verdict.next_round)
         if _is_round_cached(own_key, facts.snapshot):
-            # Another replica has opened this change request meanwhile, so the number of pending
-            # requests does not grow.
+            # This change request has reached the cache since the decision, which was before an
+            # await. So the number of pending requests does not grow.
             return None
         uncached = [request for key, (_, request) in self._recent.items() if key != own_key]
         return find_reached_pending_request_limit(
@@ -123,8 +124,7 @@ class ChangeRequestOpener:
         self._last_read_at = {uid: at for uid, at in self._last_read_at.items() if uid in known}
         self._deleted_uids &= known
         due = self._select_targets_to_read(limit, facts.now)
-        # Mark the targets as read first, so that concurrent admission requests do not read the
-        # same targets.
+        # Mark the targets as read first, so that concurrent admission requests skip them.
         self._last_read_at |= {target.uid: facts.now for target in due}
         gone = await asyncio.gather(*(_is_target_deleted(target, live, timeout) for target in due))
         self._deleted_uids |= {
@@ -149,7 +149,7 @@ class ChangeRequestOpener:
 
         Raises CannotDecideError.
         """
-        draft = draft_change_request(facts, verdict, Losses(), self._ttl)
+        draft = draft_change_request(facts, verdict, UNKNOWN_LOSSES, self._ttl)
         for name in list_request_names(draft):
             existing = await self._store.get(name, timeout=timeout)
             if existing is None or _is_same_round(existing, draft):
@@ -189,6 +189,7 @@ class ChangeRequestOpener:
     async def _create_request_with_unused_name(
         self, draft: ChangeRequest, timeout: float
     ) -> OpenedRequest:
+        """Names are shortened digests, so another act's change request may have the first one."""
         for name in list_request_names(draft):
             named = replace(draft, meta=Meta(name=name))
             if await self._store.create(named, timeout=timeout):
@@ -238,11 +239,11 @@ def draft_change_request(
 
     Its statement is rendered from all the other fields.
     """
-    if facts.scale_to_zero:
-        losses = Losses()
+    if facts.is_scale_to_zero:  # It deletes nothing, so its change request has no counts.
+        losses = UNKNOWN_LOSSES
     change = facts.act.change
     if not change.lines:
-        change = replace(change, lines=format_owned_object_lines(losses.claims, losses.workloads))
+        change = replace(change, lines=format_owned_object_lines(losses.pvcs, losses.workloads))
     draft = ChangeRequest(
         meta=Meta(name=""),
         cluster=facts.snapshot.cluster,
@@ -261,19 +262,11 @@ def draft_change_request(
 
 
 def count_required_approvals(facts: DecisionFacts, verdict: Unapproved) -> int:
-    """The most approvals that any environment requires.
-
-    One more is required if a reviewer could be behind the request without our knowing: for a
-    machine, an unregistered human, or an agent under such a human's username (invariant 3).
-    """
+    """The most approvals that any environment requires of this requester."""
     most = max((environment.approvals.required for environment in verdict.environments), default=1)
-    match facts.who:
-        case Human(reviewer="") | Machine():
-            return most + 1
-        case Human() | Agent():
-            if uses_unregistered_human_username(_build_requester(facts.who), facts.snapshot):
-                return most + 1
-            return most
+    if needs_extra_approval(_build_requester(facts.who), facts.snapshot, facts.who):
+        return most + 1
+    return most
 
 
 def _resolve_sponsor_usernames(facts: DecisionFacts) -> tuple[str, ...]:

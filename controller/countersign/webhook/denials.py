@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import assert_never
 
 from countersign.api.protected_kinds import KINDS, NAMESPACES
-from countersign.api.types import ChangeRequest, Losses
+from countersign.api.types import UNKNOWN_LOSSES, ChangeRequest, Losses
 from countersign.decision import denial
 from countersign.decision.advice import build_advice
 from countersign.decision.classify import Deletion
@@ -15,7 +15,7 @@ from countersign.decision.decide import DecisionFacts, get_change_operation, is_
 from countersign.decision.earlier_signatures import explain_how_previous_request_ended
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
-from countersign.decision.request import Request
+from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.verdict import (
     AllowVerdict,
@@ -114,8 +114,8 @@ async def _open_change_request(
     def deny(answer: AdmissionAnswer) -> AdmissionAnswer:
         return annotate_answer(request, facts.snapshot, verdict, answer)
 
-    # A limit does not apply if this change request exists already, or if enough of the pending ones
-    # are for targets that are gone. The cache may show neither.
+    # 1. Check the limits. None applies if this change request exists already, or if enough of the
+    # pending ones are for targets that are gone. The cache may show neither.
     if limit := opener.find_reached_limit(facts, verdict):
         timeout = admission.compute_timeout(API_CALL_TIMEOUT)
         if existing := await opener.read_existing_request(facts, verdict, timeout=timeout):
@@ -127,19 +127,22 @@ async def _open_change_request(
         if limit := opener.find_reached_limit(facts, verdict):
             return deny(denial.deny_too_many_open_change_requests(context, limit))
 
+    # 2. Read what reviewers must know about the target.
     exists, losses = await asyncio.gather(
         _does_target_exist(admission, facts), count_losses(admission, facts)
     )
     if not exists:
         return deny(denial.deny_missing_target(context))
 
+    # 3. Create the change request.
     timeout = admission.compute_timeout(API_CALL_TIMEOUT)
     opened = await opener.open_request(facts, verdict, losses, timeout=timeout)
     if isinstance(opened, ReachedLimit):
         return deny(denial.deny_too_many_open_change_requests(context, opened))
     if not opened.created:
         return opened.request
-    # The denial names the reviewers who can approve.
+
+    # 4. Deny. The state has the reviewers who can approve.
     state = evaluate_change_request(opened.request, facts.snapshot, facts.now)
     pending = AwaitingApproval(verdict.environments, change_request=opened.request, state=state)
     return _deny_as_awaiting_approval(request, facts, pending)
@@ -151,7 +154,7 @@ async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool
     Anybody can post a forged review for an invented object.
     """
     target = facts.change.target
-    if get_change_operation(facts.change) == "CREATE":
+    if get_change_operation(facts.change) is Operation.CREATE:
         return True
     if target.kind == NAMESPACES:
         cached = facts.snapshot.namespaces.get(target.name)
@@ -161,7 +164,7 @@ async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool
         live = await admission.read_target(target, API_CALL_TIMEOUT)
     except CannotDecideError:
         losses = facts.losses.get(target)
-        is_owner = losses is not None and bool(losses.claims or losses.workloads)
+        is_owner = losses is not None and bool(losses.pvcs or losses.workloads)
         if is_owner and target.kind not in KINDS:
             # The webhook may lack permission to read this kind. Assume that the object exists,
             # since other objects name its UID as their owner.
@@ -174,7 +177,7 @@ async def count_losses(admission: Admission, facts: DecisionFacts) -> Losses:
     """What the change would delete, for a new change request. Raises CannotDecideError."""
     target = facts.change.target
     if not isinstance(facts.change, Deletion):
-        return Losses()
+        return UNKNOWN_LOSSES
     if target in facts.losses:
         return facts.losses[target]
     timeout = admission.compute_timeout(API_CALL_TIMEOUT)

@@ -48,7 +48,10 @@ class DeletionRecorder(Protocol):
     async def wait_until_deletion_can_be_recorded(
         self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
     ) -> bool:
-        """Wait at most `max_seconds` until `record_approved_deletion` can succeed. False if it can at once."""
+        """Wait at most `max_seconds` until the history will see what this deletion cascades to.
+
+        Returns False if there was no need to wait.
+        """
 
     async def record_approved_deletion(
         self, request: Request, approved_request: ChangeRequest | None
@@ -79,6 +82,7 @@ class WebhookDependencies:
     parsers: ResourceParsers
     rejections: RejectionNotes
     history: DeletionRecorder | None = None
+    """None in a build without the feature `undo`."""
 
     def record_decision(
         self, request: Request, answer: AdmissionAnswer, seconds: float

@@ -100,9 +100,11 @@ class DecisionSettings:
     """The settings of the installation that decisions depend on."""
 
     cool_off: timedelta
+    """How long after a rejection the same act cannot be requested again."""
     own_namespace: str
     profile: Profile = Profile.STANDARD
     glass_ahead: timedelta = timedelta(minutes=5)
+    """How long before its start break-glass must be announced."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,9 +135,9 @@ class Evaluation:
 
     @property
     def needs_retention(self) -> bool:
-        """Whether the verdict allows a deletion whose data an environment requires to be retained."""
+        """Whether the verdict allows a deletion whose data must be retained."""
         verdict = self.verdict
-        if not isinstance(verdict, AllowVerdict) or self.facts.scale_to_zero:
+        if not isinstance(verdict, AllowVerdict) or self.facts.is_scale_to_zero:
             return False
         if verdict.reason is Reason.OWN_WORK:
             return get_own_work_retention(verdict.environments) > timedelta()
@@ -155,6 +157,11 @@ class _ConfigChange:
 
 
 class ChangeEvaluator:
+    """Prepares the facts for `decide_admission`, and adds warnings and errors to its verdict.
+
+    `read_people` returns the users and groups that RBAC binds, which no AgentIdentity should match.
+    """
+
     def __init__(
         self,
         parsers: ResourceParsers,
@@ -175,15 +182,21 @@ class ChangeEvaluator:
     ) -> Evaluation:
         """Find the environments that require approval for the change, and decide.
 
+        `losses` has what has been counted so far, by target.
+
         Raises CannotDecideError if the snapshot lacks data that the decision needs, and
         CountersignError if one of our custom resources cannot be parsed.
         """
         who = snapshot.directory.identify_user(request.user)
         counted = losses.get(change.target)
+
+        # 1. The act of a workload depends on its replica count.
         if isinstance(change, Deletion):
             change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
                 counted = None  # Scaling to zero deletes no PVCs.
+
+        # 2. Find the environments. Our custom resources have rules of their own.
         config = None
         if not isinstance(change, ConfigResourceWrite):
             applicable = find_environments_requiring_approval(
@@ -195,6 +208,8 @@ class ChangeEvaluator:
         else:
             config = self._evaluate_config_change(request, change, who, snapshot, now)
             applicable = config.requirement.applicable
+
+        # 3. Decide.
         facts = DecisionFacts(
             who=who,
             user=request.user,
@@ -209,6 +224,8 @@ class ChangeEvaluator:
             unapprovable=config is not None and config.requirement.unapprovable,
         )
         verdict = decide_admission(facts)
+
+        # 4. Add what the requester should know.
         if config is not None:
             findings = _add_config_warnings(request, config, verdict)
         elif isinstance(verdict, DenyVerdict):

@@ -48,7 +48,7 @@ async def decide_live(
         if query.is_superset_of(needed):
             return replace(evaluation, live_read=live_read)
         query = query.merge_with(needed)
-        change = evaluation.facts.change
+        change = evaluation.facts.change  # with the digests that `bind_workload_deletion` chose
     raise CannotDecideError(CONTENDED)
 
 
@@ -61,6 +61,7 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
     facts = evaluation.facts
     snapshot = facts.snapshot
     target = facts.change.target
+    # Break-glass is decided before own work, and every other allow may depend on own work.
     checks_own_work = (
         isinstance(evaluation.verdict, AllowVerdict)
         and evaluation.verdict.reason is not Reason.GLASS_BROKEN
@@ -68,9 +69,8 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
     )
     names = list(_list_round_names(facts.act, snapshot))
     losses = []
-    if isinstance(facts.change, Deletion) and (
-        checks_own_work or get_losses_known_without_counting(target) is None
-    ):
+    must_count = checks_own_work or get_losses_known_without_counting(target) is None
+    if must_count and isinstance(facts.change, Deletion):
         losses.append(target)
     if act := facts.workload_deletion:
         names += _list_round_names(act, snapshot)
@@ -81,7 +81,7 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
             losses.append(namespace_request.target)
     return LiveReadQuery(
         requests=tuple(names),
-        namespace=_get_affected_namespace(facts.change),
+        namespace=_get_namespace_to_read(facts.change),
         losses=tuple(losses),
         with_creators=checks_own_work,
         all_requests=_relies_on_open_registration(facts),
@@ -105,7 +105,7 @@ def _list_round_names(act: Act, snapshot: Snapshot) -> Iterator[str]:
             return
 
 
-def _get_affected_namespace(change: ProtectedChange) -> str:
+def _get_namespace_to_read(change: ProtectedChange) -> str:
     match change:
         case Deletion() if change.kind == NAMESPACES:
             return change.target.name

@@ -33,7 +33,8 @@ class PrometheusMetrics:
 
     def __init__(self, *, version: str) -> None:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # the library has no type annotation for this function
-        self._registry = self.registry = CollectorRegistry()
+        self.registry = CollectorRegistry()
+        self._registry = self.registry
         ProcessCollector(registry=self._registry)
         self._registry.register(
             _CallbackGauge(
@@ -104,9 +105,8 @@ class PrometheusMetrics:
             return
         child = self._children.get((allowed, reason))
         if child is None:
-            child = self._children[allowed, reason] = self._decisions.labels(
-                "true" if allowed else "false", reason
-            )
+            child = self._decisions.labels("true" if allowed else "false", reason)
+            self._children[allowed, reason] = child
         child.inc()
 
     def count_decision_log_failure(self) -> None:
@@ -132,9 +132,7 @@ class PrometheusMetrics:
         self._undecided.labels("error").inc()
 
     def register_gauge(self, name: str, help_text: str, label: str, read_values: Gauges) -> None:
-        """Register a gauge that is computed at each scrape, with one value for each `label`, in the
-        unit that `name` ends with.
-        """
+        """Register a gauge whose values `read_values` returns at each scrape, by their `label`."""
         self._registry.register(_CallbackGauge(name, help_text, label, read_values))
 
     def render_metrics(self) -> tuple[bytes, str]:

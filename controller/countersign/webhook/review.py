@@ -50,10 +50,7 @@ from countersign.webhook.agent_rules import (
     add_rule_name_to_logs,
     deny_by_rule_needing_no_lookup,
 )
-from countersign.webhook.allows import (
-    answer_allow,
-    wait_for_history,
-)
+from countersign.webhook.allows import answer_allow, wait_for_history
 from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.approvals import RecentApprovals, validate_approval
 from countersign.webhook.change_requests import ChangeRequestOpener
@@ -142,11 +139,12 @@ class AdmissionPipeline:
         protected = await self._classify_or_answer(admission, rules=rules)
         if isinstance(protected, AdmissionAnswer):
             return protected
-        if protected.request is not admission.request:
+        if protected.request is not admission.request:  # It was for the subresource `scale`.
             admission = replace(admission, request=protected.request)
 
         # Step 2: decide from the cache
         evaluation = await self._decide_from_cache(admission, protected.change, protected.snapshot)
+        # Nobody should approve an invalid object. If the write is forbidden anyway, say that.
         if evaluation.findings.errors and not isinstance(evaluation.verdict, Forbidden):
             return deny_invalid_custom_resource(admission.request, evaluation)
 
@@ -225,6 +223,8 @@ class AdmissionPipeline:
         snapshot: Snapshot,
         losses: Mapping[Target, Losses],
     ) -> Evaluation:
+        """Evaluate on this snapshot, or after a live read if it lacks the target's namespace."""
+
         def evaluate(snapshot: Snapshot) -> Evaluation:
             now = self._dependencies.clock.now()
             return self._evaluator.evaluate_change(admission.request, change, snapshot, now, losses)
@@ -246,8 +246,12 @@ class AdmissionPipeline:
             evaluation = await self._decide_again(admission, evaluation)
         return evaluation
 
-    async def _decide_again(self, admission: Admission, evaluation: Evaluation) -> Evaluation:
+    async def _decide_again(
+        self, admission: Admission, evaluation: Evaluation, also_read: ChangeRequest | None = None
+    ) -> Evaluation:
         query = build_live_query(evaluation)
+        if also_read:
+            query = replace(query, requests=(*query.requests, also_read.meta.name))
         return await decide_live(admission, self._evaluator, evaluation.facts.change, query)
 
     def _has_recent_approval(self, verdict: Denial) -> bool:
@@ -268,11 +272,7 @@ class AdmissionPipeline:
                     warnings = (*answer.warnings, *evaluation.findings.warnings)
                     return replace(answer, warnings=warnings)
                 case ChangeRequest() as already_open:  # It may even be approved by now.
-                    query = build_live_query(evaluation)
-                    query = replace(query, requests=(*query.requests, already_open.meta.name))
-                    evaluation = await decide_live(
-                        admission, self._evaluator, evaluation.facts.change, query
-                    )
+                    evaluation = await self._decide_again(admission, evaluation, already_open)
         raise CannotDecideError(CONTENDED)
 
     def _record(

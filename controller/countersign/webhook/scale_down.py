@@ -1,4 +1,4 @@
-"""Special cases of a review: scaling down may delete PVCs, and scaling to zero requires approval."""
+"""Reviews requests that scale down: they may delete PVCs, and scaling to zero needs approval."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -35,7 +35,8 @@ async def classify_scale_down(
 ) -> ProtectedRequest | AdmissionAnswer:
     """Deny an agent's change that would delete a StatefulSet's PVCs.
 
-    No approval is offered, since the agent can set the PVCs to be retained instead.
+    No approval is offered, since the agent can set the PVCs to be retained instead. Any other
+    request is allowed, unless it also counts as a deletion or scales to zero.
     """
     request = admission.request
     # The cache may lack a new AgentIdentity, so only a read from the API server proves that the
@@ -46,8 +47,8 @@ async def classify_scale_down(
     is_agent = isinstance(snapshot.directory.identify_user(request.user), Agent)
     if is_agent and (lost := await _find_deleted_pvcs(admission, change)):
         return _deny_pvc_deletion(request, snapshot, change.target, change.stateful_set, lost)
-    if change.owned is not None:
-        return ProtectedRequest(request, change.owned, snapshot)
+    if change.deletion is not None:
+        return ProtectedRequest(request, change.deletion, snapshot)
     if change.scales_to_zero:
         return await classify_scale_to_zero(admission, change.target, snapshot)
     reason = Reason.NOT_GUARDED if is_agent else Reason.NOT_HELD

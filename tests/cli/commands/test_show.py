@@ -8,7 +8,7 @@ import yaml
 
 from countersign.api.types import Change, Losses, Requester, Target
 from countersign.cli.commands.show import print_documents, show_change_requests
-from countersign.signatures.statement import format_change_lines
+from countersign.signatures.change_lines import format_change_lines
 from tests.support.objects import NOW, build_change_request
 from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namespace_deletion_request
 

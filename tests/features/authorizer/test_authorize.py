@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from countersign.decision_log.record import verify_log
+from countersign.decision_log.verification import verify_log
 from countersign.features.authorizer.access_review import decode_subject_access_review
 from countersign.features.authorizer.rule import DenyOpinion, NoOpinion, ResourceAttributes
 from countersign.kube.errors import CannotDecideError

@@ -455,8 +455,8 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
     expired_at = None
     if outcome == Outcome.EXPIRED and (settled := conditions.get("Settled")):
         expiry_reason = settled.reason
-        if settled.since:
-            expired_at = parse_time(settled.since)
+        if settled.last_transition_time:
+            expired_at = parse_time(settled.last_transition_time)
 
     return ChangeRequest(
         meta=meta,

@@ -25,7 +25,7 @@ from countersign.kube.document import JsonObject
 
 MAX_KEYS_PER_CHANGE: Final = 16
 """The maximum number of keys that one change may add, so that one signed statement can list them
-all (signatures/statement.py).
+all (signatures/change_lines.py).
 """
 _MAX_KEYS: Final = 64
 

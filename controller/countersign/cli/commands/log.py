@@ -26,8 +26,8 @@ from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import open_log_as_text, read_log_entries
 from countersign.decision_log.filters import RecordFilter
 from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
-from countersign.decision_log.record import HashChain, LogVerification, verify_log
 from countersign.decision_log.stored.verification import verify_stored_log
+from countersign.decision_log.verification import HashChain, LogVerification, verify_log
 from countersign.decision_log.witness_formats import extract_witnesses
 from countersign.decision_log.witnesses import Witness, find_checkpoints_contradicting_log
 from countersign.kube.clock import SystemClock

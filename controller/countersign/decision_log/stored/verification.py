@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from countersign.decision_log.record import has_valid_hash
 from countersign.decision_log.stored.reader import StoredLog
+from countersign.decision_log.verification import has_valid_hash
 from countersign.decision_log.witnesses import Witness
 from countersign.kube.document import Json, parse_json
 

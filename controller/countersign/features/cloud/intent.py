@@ -260,7 +260,7 @@ def _redact_secret_arguments(arguments: Sequence[str]) -> Iterator[str]:
 def _to_single_line_for_signing(value: str) -> str:
     """Return one printable line that fits into a signed statement.
 
-    Truncation is marked as in signatures/statement.py.
+    Truncation is marked as in signatures/change_lines.py.
     """
     whole = "".join(char if char.isprintable() else ascii(char)[1:-1] for char in value)
     if is_short_printable_line(whole):

@@ -27,7 +27,7 @@ from countersign.api.protected_kinds import (
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, parse_volume
 from countersign.api.status_types import Loss, LossKind, LossList
-from countersign.api.types import ChangeRequest, Losses, ProtectFrom, Target
+from countersign.api.types import UNKNOWN_LOSSES, ChangeRequest, ProtectFrom, Target
 from countersign.cache.views import LiveReader
 from countersign.decision.own_work import get_creator
 from countersign.decision.snapshot import Snapshot
@@ -131,11 +131,9 @@ class ImpactAnalyzer:
         """
         fixed = get_losses_known_without_counting(target)
         if fixed is not None:
-            live = (
-                await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
-                if fixed != Losses()
-                else None
-            )
+            if fixed == UNKNOWN_LOSSES:
+                return LossList()
+            live = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
             if live is None:
                 return LossList()
             return LossList(
@@ -163,7 +161,7 @@ class ImpactAnalyzer:
                 await self._live.read_target(target, timeout=_TIMEOUT_SECONDS) or {}
             )
             return LossList((balancer[1],) if balancer else ())
-        deleted_claims = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
+        deleted_claims = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).pvcs
         if not deleted_claims:
             return LossList()
         path = f"/api/v1/namespaces/{target.namespace}" if target.namespace else "/api/v1"
@@ -322,7 +320,7 @@ class ImpactAnalyzer:
                 usage = get_route_usage(live_object)
             case _:  # for third-party kinds, we can only check whether their PVCs are mounted
                 deleted_claims = (
-                    (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
+                    (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).pvcs
                     if target.namespace
                     else ()
                 )

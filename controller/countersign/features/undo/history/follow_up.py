@@ -176,7 +176,7 @@ class FollowUpDenier:
         if request.operation is not Operation.DELETE and not is_only_scale_to_zero(request):
             return False
         facts = self._evaluate(request, change, {})
-        if _is_enforced(facts) or facts.scale_to_zero:
+        if _is_enforced(facts) or facts.is_scale_to_zero:
             return _is_enforced(facts)
         losses = await self._dependencies.live.count_losses(change.target, timeout=_READ_TIMEOUT)
         if losses.is_confirmed_owner or not losses.workloads:

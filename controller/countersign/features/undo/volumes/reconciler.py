@@ -297,7 +297,7 @@ class RetentionReconciler:
             change_request.meta.name, (now - _OWNED_PVC_REFRESH, frozenset[str]())
         )
         if now - read_at >= _OWNED_PVC_REFRESH:
-            found = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).claims
+            found = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).pvcs
             claims = frozenset(
                 f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
             )
