@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import deployment, manifest, unique_name
+from tests.controlplane.objects import build_crd, claim, deployment, manifest, unique_name
 from tests.demo.person import ShellUser
 
 
@@ -79,6 +79,47 @@ def test_undo_role_deletes_newly_created_objects_except_an_excluded_one(cluster,
         cluster.api.exists(path("configmaps", each, namespace=name)) for each in ("one", "two")
     ]
     assert found == [False, True]
+
+
+def refer_to(owner):
+    meta = owner["metadata"]
+    kind = {"apiVersion": owner["apiVersion"], "kind": owner["kind"]}
+    return [{**kind, "name": meta["name"], "uid": meta["uid"]}]
+
+
+@pytest.mark.nightly(reason="installs a CRD, and runs the plugin with a narrow role")
+@pytest.mark.parametrize("flag", ["--created", "--replace"])
+def test_undo_spares_the_owner_of_a_pvc_also_if_the_user_cannot_follow_the_owners(
+    cluster, alice, tmp_path, flag
+):
+    name = cluster.namespace("shop")
+    configmaps = path("configmaps", namespace=name)
+    ledgers = f"/apis/{name}.example.com/v1/namespaces/{name}/ledgers"
+    settings = path("configmaps", "settings", namespace=name)
+    if flag == "--replace":
+        cluster.api.create(configmaps, manifest("ConfigMap", "settings", data={"a": "1"}))
+        cluster.api_as("kiro").delete(settings)
+    newer = manifest("ConfigMap", "settings", data={"a": "2"}, immutable=True)
+    owner = cluster.api_as("kiro").create(configmaps, newer)
+    wait_for_entries(cluster, name, 2 if flag == "--replace" else 1)
+    dan = ShellUser.at(
+        cluster.paths,
+        cluster.new_human(unique_name("dan"), role="countersign-undo"),
+        tmp_path / "d",
+    )
+    crd = build_crd("Ledger", f"{name}.example.com")
+    with cluster.api.kept(path("customresourcedefinitions"), crd):
+        waiting.until(lambda: cluster.api.request("GET", ledgers).ok, "Ledger was to be served")
+        metadata = {"name": "books", "ownerReferences": refer_to(owner)}
+        ledger = {"apiVersion": f"{name}.example.com/v1", "kind": "Ledger", "metadata": metadata}
+        ledger = cluster.api.create(ledgers, ledger)
+        cluster.api.create(
+            path("persistentvolumeclaims", namespace=name), claim(ownerReferences=refer_to(ledger))
+        )
+        command = f"undo -n {name} {flag} --yes"
+        assert "cannot read which PVCs would be deleted" in run_plugin(dan, command, 1)
+        assert "would delete its PVCs" in run_plugin(alice, command, 1)
+        assert cluster.api.get(settings)["metadata"]["uid"] == owner["metadata"]["uid"]
 
 
 @pytest.mark.nightly(reason="deletes a namespace")

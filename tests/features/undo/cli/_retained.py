@@ -181,6 +181,7 @@ class FakeRetentionCluster(FakeKubectl):
                 ]
                 kind = resource.partition(".")[0]
                 plural = kind if kind.endswith("s") else self._build_object_key({"kind": kind})[0]
+                self._raise_if_unreadable(plural)
                 found = [self.objects.get((plural, place, name)) for name in names]
                 there = [each for each in found if each]
                 return json.dumps({"items": there} if len(names) > 1 else there[0]) if there else ""
@@ -213,14 +214,17 @@ class FakeRetentionCluster(FakeKubectl):
             verb, {**document, "metadata": {**document["metadata"], **new}}, *arguments
         )
 
-    def send_raw_request(self, verb: str, path: str, document: Any = None) -> Any:
-        """This fake supports neither selectors nor versions."""
-        steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
-        namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
+    def _raise_if_unreadable(self, plural: str) -> None:
         if plural in self.unreadable:
             raise KubectlError(
                 "no", f'Error from server (Forbidden): User "dan" cannot get resource "{plural}"'
             )
+
+    def send_raw_request(self, verb: str, path: str, document: Any = None) -> Any:
+        """This fake supports neither selectors nor versions."""
+        steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
+        namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
+        self._raise_if_unreadable(plural)
         if verb == "create":
             return self.send_manifest(verb, document)
         if not name:

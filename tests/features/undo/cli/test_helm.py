@@ -272,6 +272,22 @@ def test_nothing_is_deleted_if_the_pvcs_cannot_be_read(shop):
     assert (shop.undo(created=True), shop.calls) == (1, [])
 
 
+@pytest.mark.parametrize(
+    ("kind", "name", "unreadable"),
+    [("Ledger", "books", {"ledgers"}), ("Role", "-books", set())],
+    ids=["the user may not read it", "kubectl would take its name for a flag"],
+)
+def test_nothing_is_deleted_if_an_owner_of_a_pvc_cannot_be_read(shop, kind, name, unreadable):
+    new = shop.create(EXTRA, KIRO)
+    between = shop.create(build(kind, name, metadata={"ownerReferences": [refer_to(new)]}))
+    shop.create(
+        build("PersistentVolumeClaim", "data", metadata={"ownerReferences": [refer_to(between)]})
+    )
+    shop.unreadable = unreadable
+    assert (shop.undo(created=True), shop.calls) == (1, [])
+    assert "cannot read which PVCs would be deleted with it" in shop.shown
+
+
 def test_new_object_that_a_person_has_changed_stays(shop):
     install(shop)
     upgrade(shop, EXTRA)

@@ -95,6 +95,14 @@ def test_undo_restores_deleted_objects_of_a_namespace_that_still_exists(cluster)
     assert "api" in cluster.get_objects_by_name("deployments")
 
 
+def test_undo_warns_if_the_user_cannot_see_whether_the_approval_is_revoked(cluster):
+    cluster.add_retained_deletion(claims=0, is_made=False)
+    add_deleted_workload(cluster, "deployments")
+    cluster.unreadable = {"changerequests"}
+    assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/db", LATER) == 0
+    assert "you may not read ChangeRequests" in cluster.shown
+
+
 def test_undo_also_revokes_the_approval_for_the_enclosing_namespace(cluster):
     around, other = (
         cluster.add_retained_deletion(claims=0, is_made=False),

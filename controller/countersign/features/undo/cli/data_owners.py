@@ -60,7 +60,8 @@ def _find_owners_of_pvcs(
 ) -> set[str] | None:
     """Returns the UIDs of the direct and indirect owners of the PVCs in a namespace.
 
-    A `namespace` of "" means all namespaces. Returns None if the owners cannot be read.
+    A `namespace` of "" means all namespaces. Returns None if a PVC or an owner cannot be read,
+    since any object could then be an owner.
     """
     claims = ObjectLocation("", "v1", CLAIMS, namespace, "")
     uids: set[str] = set()
@@ -75,10 +76,11 @@ def _find_owners_of_pvcs(
                     continue
                 uids.add(owner["uid"])
                 kind = f"{owner['kind']}.{owner['apiVersion'].rpartition('/')[0]}".rstrip(".")
-                if not (kind.startswith("-") or owner["name"].startswith("-")):
-                    dependents += get_existing_objects(
-                        cluster, kind, [owner["name"]], get_namespace(dependent)
-                    )
+                if kind.startswith("-") or owner["name"].startswith("-"):
+                    return None  # kubectl would take it for a flag.
+                dependents += get_existing_objects(
+                    cluster, kind, [owner["name"]], get_namespace(dependent)
+                )
     except KubectlError:
         return None
     return uids

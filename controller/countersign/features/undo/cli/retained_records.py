@@ -325,7 +325,7 @@ def find_approved_but_unexecuted_deletions(
     found = (
         run_concurrently(
             *(
-                partial(get_existing_objects, cluster, resource, names, place)
+                partial(get_visible_targets, cluster, resource, names, place)
                 for (resource, place), names in asked.items()
             )
         )
@@ -431,12 +431,19 @@ def revoke_deletion_approvals(
             for request in requests
         )
 
-    wait_until(
-        terminal,
-        are_approvals_revoked,
-        "the operator has revoked the approvals of the deletion",
-        "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
-    )
+    try:
+        wait_until(
+            terminal,
+            are_approvals_revoked,
+            "the operator has revoked the approvals of the deletion",
+            "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
+        )
+    except KubectlError as error:
+        if not error.is_forbidden:
+            raise
+        terminal.print_line(
+            "Warning: you may not read ChangeRequests, so undo cannot wait until the operator has revoked the approval of the deletion. Until then, the requester can use it again. Ask a cluster administrator to check that its change request has the condition Undone."
+        )
 
 
 def is_terminating(document: JsonObject) -> bool:
@@ -446,10 +453,7 @@ def is_terminating(document: JsonObject) -> bool:
 def get_existing_objects(
     cluster: KubectlClient, resource: str, names: Iterable[str], namespace: str = ""
 ) -> Sequence[JsonObject]:
-    """Gets the named objects, and omits those that do not exist.
-
-    Custom resources that the user may not read are omitted too. Raises KubectlError.
-    """
+    """Gets the named objects, and omits those that do not exist. Raises KubectlError."""
     names = dict.fromkeys(names)
     if not names:  # Without names, kubectl would list all objects
         return ()
@@ -463,13 +467,27 @@ def get_existing_objects(
             "get", resource, *names, *place, "--ignore-not-found", "-o", "json"
         )
     except KubectlError as error:
-        if "the server doesn't have a resource type" in error.answer or (
-            error.is_forbidden and is_custom_resource_group(resource.partition(".")[2])
-        ):
+        if "the server doesn't have a resource type" in error.answer:
             return ()
         raise
     found = parse_json(answer) if answer.strip() else {"items": []}
     return get_list(found, "items") if "items" in found else [found]
+
+
+def get_visible_targets(
+    cluster: KubectlClient, resource: str, names: Iterable[str], namespace: str
+) -> Sequence[JsonObject]:
+    """Like `get_existing_objects`, but also omits custom resources that the user may not read.
+
+    So somebody with the role `countersign-undo` can restore the PVCs of such a target. Never
+    conclude from the result that something may be deleted.
+    """
+    try:
+        return get_existing_objects(cluster, resource, names, namespace)
+    except KubectlError as error:
+        if error.is_forbidden and is_custom_resource_group(resource.partition(".")[2]):
+            return ()
+        raise
 
 
 def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:

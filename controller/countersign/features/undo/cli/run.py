@@ -31,6 +31,7 @@ from countersign.features.undo.cli.restore_objects import ObjectRestorer
 from countersign.features.undo.cli.retained_records import (
     DeletionRecord,
     get_existing_objects,
+    get_visible_targets,
     is_terminating,
     prompt_user,
     revoke_deletion_approvals,
@@ -109,7 +110,7 @@ def wait_until_deleted(
         )
 
     def is_deletion_complete() -> bool:
-        target = get_existing_objects(
+        target = get_visible_targets(
             cluster,
             deletion_record.resource,
             [get_string(deletion_record.target, "name")],
