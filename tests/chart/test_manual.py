@@ -44,6 +44,14 @@ def test_every_linked_docs_page_and_section_exists() -> None:
     assert [link for link in links if not _is_valid_link(*link.partition("#"))] == []
 
 
+def test_no_link_has_a_computed_page_or_section():
+    """`find_docs_links` could not check such a link."""
+    computed = re.compile(r"\{MANUAL\}[\w/.#-]*\{\S*")
+    assert [
+        link for file in SOURCE.rglob("*.py") for link in computed.findall(file.read_text())
+    ] == []
+
+
 def _is_valid_link(name: str, _: str, section: str) -> bool:
     return (ROOT / "docs" / name).exists() and (
         not section or section in load_page(f"docs/{name}").anchors()

@@ -40,6 +40,11 @@ _CLOUD_DEFAULTS: Final[dict[CloudProvider, Json]] = {
     CloudProvider.AZURE: {"audience": "api://AzureADTokenExchange"},
     CloudProvider.GOOGLE: {},
 }
+_SETUP_GUIDES: Final = {
+    CloudProvider.AWS: f"{MANUAL}agents/cloud-access.md#set-up-aws",
+    CloudProvider.AZURE: f"{MANUAL}agents/cloud-access.md#set-up-azure",
+    CloudProvider.GOOGLE: f"{MANUAL}agents/cloud-access.md#set-up-google-cloud",
+}
 _INHERITED_FIELDS: Final = (
     "protectFrom",
     "except",
@@ -173,7 +178,7 @@ def _build_cloud_account_entry(existing_entry: JsonObject, options: argparse.Nam
     entry |= {key: value for key, value in _CLOUD_DEFAULTS[cloud].items() if key not in entry}
     if missing := [f"--{key}" for key in ("audience", "session") if key not in entry]:
         raise CountersignError(
-            f"For {cloud}, also specify {' and '.join(missing)}. See {MANUAL}cloud-{cloud.lower()}.md"
+            f"For {cloud}, also specify {' and '.join(missing)}. See {_SETUP_GUIDES[cloud]}"
         )
     if cloud is CloudProvider.AWS and parse_duration(entry["session"]) < timedelta(hours=1):
         raise CountersignError(
