@@ -92,7 +92,11 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         action="store_true",
         help="register the keys only for confirming this person's own changes, not for approving those of others",
     )
-    parser.add_argument("--replace", action="store_true", help="remove the person's other keys")
+    parser.add_argument(
+        "--replace",
+        action="store_true",
+        help="remove the person's other keys, except confirming keys",
+    )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
     from countersign.cli.public_keys import KeyExpiry  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
