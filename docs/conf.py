@@ -54,8 +54,10 @@ _LINK = re.compile(r"\[([^\]]+)\]\(([^)#:]+)\.md\)")
 
 
 def navigation(page: str, text: str) -> dict[str, dict[str, str]]:
-    """What stands below the entry page, by heading: pages, as paths from the repository's root
-    without `.md`, and the words of the link.
+    """Returns the pages that the entry page links to, grouped by heading.
+
+    Each group maps a page's path, from the repository's root and without `.md`, to the text of its
+    link. For any other page, the result is empty.
     """
     if page != root_doc:
         return {}

@@ -1,9 +1,11 @@
-"""`assemble.py STEP CONTEXT OUT`: what the image is made of, by the base's own Python in the
-Dockerfile's build stage; the same bytes each time.
+"""Assembles the files of the image, with the same bytes each time.
 
-The steps dependencies, runtime and own make the folders of these names in OUT, one layer each, to
-be laid over each other: what changes with every commit is the smallest, and made alone. Only the
-standard library is needed, and no shell: any Debian with Python 3.11 is good enough a base.
+The Dockerfile's build stage runs `assemble.py STEP CONTEXT OUT` with the base image's own Python.
+
+The steps `dependencies`, `runtime` and `own` each create the folder of that name in OUT, which
+becomes one layer. The layer that changes with every commit is the smallest, and is built
+separately. This script needs only the standard library and no shell, so any Debian with Python 3.11
+can be the base image.
 """
 
 from __future__ import annotations
@@ -83,8 +85,10 @@ def copy_without_the_unused(source: Path, target: Path) -> None:
 
 
 def pack(folder: Path, package: str) -> None:
-    """The Kubernetes client is 75 MB of generated modules of which a hundred are ever loaded:
-    compiled and packed, it is a seventh of that.
+    """Replaces a package by a zip file of its compiled modules.
+
+    The Kubernetes client is 75 MB of generated modules, of which only a hundred are ever loaded.
+    Compiled and packed, it takes a seventh of that.
     """
     compile_all(folder / package, beside=True, shown_as=Path("/") / _APP / package)
     with zipfile.ZipFile(folder / f"{package}.zip", "w", zipfile.ZIP_DEFLATED) as archive:
@@ -112,8 +116,9 @@ def write(file: Path, text: str) -> None:
 
 
 def settle(root: Path) -> None:
-    """One time and plain permissions for everything: neither the clock nor the umask of who builds
-    is in the image.
+    """Gives every file the same timestamp and standard permissions.
+
+    The image then depends on neither the clock nor the umask of the build.
     """
     for path in sorted(root.rglob("*"), reverse=True):
         if not path.is_symlink():
@@ -124,8 +129,9 @@ def settle(root: Path) -> None:
 
 
 def try_out(out: Path, parts: Iterable[Path]) -> None:
-    """Loads both processes in what was put together: a library that the image lacks fails the build
-    and not a pod.
+    """Imports the modules of Countersign's processes inside the assembled files.
+
+    A library that the image lacks then fails the build, and not a pod.
     """
     whole = out / "whole"
     for part in parts:

@@ -17,10 +17,11 @@ _PROCESSES = 4
 
 
 def compile_all(root: Path, *, beside: bool, shown_as: Path = Path("/")) -> None:
-    """Each module below `root`: `beside` its source, or in __pycache__. Tracebacks show it below
-    `shown_as`.
+    """Compiles each module below `root`, either `beside` its source or into __pycache__.
 
-    Raises ValueError where what ships does not compile; the compiler has said why.
+    Tracebacks show the modules below `shown_as`.
+
+    Raises ValueError if a module does not compile. The compiler has then printed the reason.
     """
     place = "beside" if beside else "cache"
     commands = [

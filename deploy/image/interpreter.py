@@ -1,7 +1,7 @@
-"""Python itself, out of the base: the interpreter, its standard library and the shared libraries
-that these and the extensions load.
+"""Copies Python itself out of the base image.
 
-Nothing else of the base is taken: no shell, no compiler, no package manager, no pip.
+That is the interpreter, its standard library, and the shared libraries that these and the
+extensions load. Nothing else is copied: no shell, no compiler, no package manager, no pip.
 """
 
 from __future__ import annotations
@@ -152,8 +152,9 @@ def _copy_path(root: Path, path: Path) -> Iterator[Path]:
 
 
 def _tell_packages(root: Path, taken: Sequence[Path]) -> None:
-    """Which Debian packages the files are of, where scanners for known faults look for it; and
-    their licences.
+    """Records which Debian packages the files belong to, and copies their licences.
+
+    The records go where vulnerability scanners look for them.
     """
     files = {Path(os.path.realpath(path)) for path in taken}
     descriptions = _descriptions()

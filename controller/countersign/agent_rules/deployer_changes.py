@@ -13,8 +13,9 @@ from countersign.api.deployers import APPLICATIONS, FLUX, HELM_RELEASES
 from countersign.kube.terms import IS_NEW, NEW, OLD, RESOURCE, CelTerm, join_terms_with_or
 
 HARMLESS_RELEASE_FIELDS: Final = ("interval", "retryInterval", "suspend")
-"""A HelmRelease's timeout is not harmless: a release that times out is remediated, which may
-uninstall it.
+"""The fields of a HelmRelease's spec that are harmless to change.
+
+The timeout is not among them: a release that times out is remediated, which may uninstall it.
 """
 HARMLESS_SOURCE_FIELDS: Final = (*HARMLESS_RELEASE_FIELDS, "timeout")
 HARMLESS_KUSTOMIZATION_FIELDS: Final = (
@@ -73,8 +74,9 @@ IS_FLUX: Final = RESOURCE.is_in(kind.resource for kind in FLUX)
 HAS_SERVICE_ACCOUNT: Final = ~NEW.get_field("spec.serviceAccountName").equals("") & ~NEW.has_field(
     "spec.kubeConfig"
 )
-"""With spec.kubeConfig, the ServiceAccount belongs to another cluster, so its permissions are
-unknown.
+"""Whether the object names a ServiceAccount of this cluster.
+
+With spec.kubeConfig, the ServiceAccount belongs to another cluster, so its permissions are unknown.
 """
 
 AFFECTS_SOURCE: Final = IS_NEW | changes_fields_except("spec", HARMLESS_SOURCE_FIELDS)

@@ -91,14 +91,17 @@ _GAINS_ANNOTATIONS: Final = NOTES.exists(
         & ~NOTES.get_map_value(note).equals(_OLD_NOTES.get_map_value(note))
     ),
 )
-"""A pod template's annotations can make mutating webhooks inject containers and commands into the
-pods that a controller creates later.
+"""Whether the request adds or changes an annotation of the pod template, except RESTARTED_AT.
+
+Such annotations can make mutating webhooks inject containers and commands into the pods that a
+controller creates later.
 """
 CHANGES_POD: Final = join_terms_with_or(
     IS_NEW, ~POD.equals(_select_pod_spec(OLD)), _GAINS_ANNOTATIONS
 )
-"""Whether the request creates or changes a pod spec. Scaling, labelling and restarting do not
-count.
+"""Whether the request creates or changes a pod spec, or sets an annotation of a pod template.
+
+Scaling, labelling and restarting do not count.
 """
 ACCOUNT: Final = POD.get_field("serviceAccountName", "default")
 """The pod's ServiceAccount. The API server omits an empty name, which means `default`."""

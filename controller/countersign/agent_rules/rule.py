@@ -120,7 +120,7 @@ class AgentRule:
     when: CelTerm = ALWAYS
     evaluator: Callable[[RuleContext], Finding] | None = None
     narrow: Callable[[RuleFilterInputs], str] | None = None
-    """Builds a CEL prefilter that must be true for every request that `evaluator` would not allow."""
+    """Builds a CEL prefilter, which must match every request that `evaluator` would not allow."""
     reads: Callable[[Request], Target] | None = None
     """Names an object that the webhook must read for this rule, such as the pod of an `exec`."""
     account: CelTerm | None = None

@@ -22,8 +22,9 @@ class DataOwner:
     display_name: str
     """The human-readable name of the kind."""
     label: str = ""
-    """The label that identifies the object's PVCs when they have no ownerReferences. Its value is
-    the object's name.
+    """The label that identifies the object's PVCs when they have no ownerReferences.
+
+    Its value is the object's name.
     """
     namespaced: bool = True
 
@@ -146,10 +147,9 @@ NAMESPACE_OWNER_KINDS: Final = (
     "operator.tigera.io/APIServer",
     "operator.tigera.io/Installation",
 )
-"""Kinds, as `group/Kind`, whose controllers create namespaces and delete them together with the
-object.
+"""Kinds whose controllers create namespaces, and delete them together with the object.
 
-Teams can configure more kinds.
+Each has the form `group/Kind`. Teams can configure more kinds.
 """
 
 

@@ -28,8 +28,9 @@ ARGO_CD: Final = (APPLICATIONS, GroupResource("argoproj.io", "applicationsets"))
 ARGO_CD_FINALIZERS: Final = tuple(
     f"{name}-finalizer.argocd.argoproj.io" for name in ("resources", "pre-delete", "post-delete")
 )
-"""Prefixes of the finalizers with which deleting an Application deletes what it has deployed, or
-runs its hooks.
+"""The prefixes of Argo CD's finalizers on an Application.
+
+With such a finalizer, deleting the Application deletes what it has deployed, or runs its hooks.
 """
 _GENERATORS: Final = GroupResource("source.extensions.fluxcd.io", "artifactgenerators")
 _ARTIFACTS: Final = GroupResource(_SOURCE_GROUP, "externalartifacts")

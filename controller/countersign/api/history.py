@@ -9,16 +9,19 @@ from countersign.api.names import GROUP
 from countersign.kube.document import render_canonical_json
 
 NAME: Final = "countersign-history"
-"""The name of the history's webhook configuration, of the ClusterRole that owns it, and of that
-role's binding.
+"""The name of the history's webhook configuration.
+
+The ClusterRole that owns the configuration, and that role's binding, have the same name.
 """
 ENTRY_KEY: Final = f"{GROUP}/change"
-"""The key of the annotation with an entry's header. On the Secret with a sealed body, it is the key
-of a label with the entry's name.
+"""The key of the annotation that holds an entry's header.
+
+On the Secret with a sealed body, it is the key of a label that holds the entry's name.
 """
 DISCARD_OPTION: Final = "orphanDependents"
-"""`discard` sets this option of a deletion to false, which is its default. That tells its requests
-from those of a job that cleans up unused objects.
+"""The deletion option that `discard` sets to false, which is also its default.
+
+This distinguishes the requests of `discard` from those of a job that cleans up unused objects.
 """
 UNSEEN_GROUPS: Final = frozenset(
     {GROUP, "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
@@ -36,8 +39,9 @@ UNSEEN_GROUPS: Final = frozenset(
         )
     }
 )
-"""API groups that the history does not record: their objects are short-lived, or no webhook sees
-them, or agents may not write them.
+"""The API groups that the history does not record.
+
+Their objects are short-lived, or no webhook sees them, or agents may not write them.
 """
 
 

@@ -20,9 +20,7 @@ ACTIONS: Final = (*LISTED_ACTIONS, "create")
 """Plan actions, most severe first. Resources that a plan creates are counted but not listed."""
 MAX_LISTED_ACTIONS: Final = 100
 MAX_LINE_LENGTH: Final = 480
-"""The maximum length of a resource address or command in a signed statement, including JSON
-escapes.
-"""
+"""The maximum length of a resource address or command in a signed statement, encoded as JSON."""
 SCOPE_KEYS: Final = ("workspace", "backend", "lineage", "folder", "settings", "plan files")
 """The keys that distinguish staging from production, in the order in which reviewers see them."""
 
@@ -47,8 +45,9 @@ class Intent:
     plan: TerraformPlanSummary | None = None
     command: str = ""
     scope: Mapping[str, str] = field(default_factory=dict)
-    """Where the plan or command applies, keyed by SCOPE_KEYS. Older kubectl plugins do not send
-    this.
+    """Where the plan or command applies, keyed by SCOPE_KEYS.
+
+    Older kubectl plugins do not send this.
     """
 
     @property

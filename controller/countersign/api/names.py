@@ -32,13 +32,15 @@ LABEL_PERSON: Final = f"{GROUP}/made-by"
 """The label on objects that a person created in a namespace where people also need approval."""
 
 ANNOTATION_CREATED_BY: Final = f"{GROUP}/created-by"
-"""Holds an agent's username, or PERSON_PREFIX and a person's username. The prefix is needed because
-both may have the same username.
+"""Holds an agent's username, or PERSON_PREFIX and a person's username.
+
+The prefix is needed because both may have the same username.
 """
 PERSON_PREFIX: Final = "person:"
 ANNOTATION_CREATED_AS: Final = f"{GROUP}/created-as"
-"""Names the object to which the creator annotation applies, so that a copy of both on another
-object has no effect (decision/own_work.py).
+"""Names the object to which the creator annotation applies (decision/own_work.py).
+
+A copy of both annotations on another object therefore has no effect.
 """
 
 ANNOTATION_ENVIRONMENTS: Final = f"{GROUP}/environments"
@@ -71,8 +73,10 @@ ANNOTATION_KEPT: Final = LABEL_KEPT
 ANNOTATION_UNDO: Final = f"{GROUP}/undo"
 ANNOTATION_UNDONE: Final = f"{GROUP}/undone"
 ANNOTATION_DISCARD: Final = f"{GROUP}/discard"
-"""Annotations on a retention record, with which people ask the operator to restore the data or to
-delete it now.
+"""These three annotations belong on a retention record.
+
+People set ANNOTATION_UNDO to ask the operator to restore the data, and ANNOTATION_DISCARD to ask it
+to delete the data now. The operator sets ANNOTATION_UNDONE when it has restored the data.
 """
 
 ANNOTATION_REVOKED: Final = f"{GROUP}/revoked"
@@ -82,23 +86,27 @@ The operator then revokes those approvals by setting the UNDONE condition on the
 """
 UNDONE: Final = "Undone"
 ANNOTATION_UNUSED: Final = f"{GROUP}/unused"
-"""Set on a namespace's retention record if its approvals ended while the namespace and its PVCs
-still existed.
+"""Marks the retention record of a namespace whose approvals ended without being used.
+
+The namespace and its PVCs still existed at that time.
 """
 OWN_WORK_PREFIX: Final = "own-work-"
-"""The name prefix of a retention record for own work, which nobody approved. The PVC's UID follows
-it.
+"""The name prefix of a retention record for own work, which nobody approved.
+
+The PVC's UID follows the prefix.
 """
 RELEASED_PREFIX: Final = "released-"
-"""The name prefix of the retention record of a volume that was retained in advance, and whose PVC
-anybody may have deleted. The PVC's UID follows it.
+"""The name prefix of the retention record of a volume that was retained in advance.
+
+Anybody may have deleted that volume's PVC. The PVC's UID follows the prefix.
 """
 
 LABEL_HISTORY: Final = f"{GROUP}/history"
 """The label on each history entry (features/undo/history/entry.py)."""
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""The plugin of b34ebe07 sets this label on an object, so that the history records the object
-before `undo --replace` replaces it.
+"""The label that makes the history record an object before `undo --replace` replaces it.
+
+Only older plugins set it, such as that of commit b34ebe07.
 """
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"
@@ -113,9 +121,7 @@ DEFAULT_ENVIRONMENT: Final = "default"
 HOME: Final = "https://github.com/ORGANISATION/countersign"
 """The release process replaces ORGANISATION with the publisher's name."""
 MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
-"""The location of the documentation: a URL, or a path in the checkout if this tree has not been
-published.
-"""
+"""The URL of the documentation, or its path in the checkout if this tree is not published."""
 
 AccessAction: TypeAlias = Literal[
     "annotate", "change", "erase", "exec", "login", "resume", "run", "token"
@@ -140,8 +146,9 @@ The operator waits until all pods have it.
 """
 
 HEARTBEAT: Final = "heartbeat"
-"""The name and URL path of the webhook entry with which the operator checks that the API server can
-reach the webhook.
+"""The name and URL path of the webhook entry for heartbeats.
+
+The operator uses this entry to check that the API server can reach the webhook.
 """
 HEARTBEAT_RESPONSE: Final = "countersign: the webhook answers"
 """The admission warning that the webhook returns for a heartbeat request."""

@@ -54,7 +54,9 @@ HARMLESS_CAPABILITIES: Final = frozenset(
         "SYS_RESOURCE",
     ]
 )
-"""Capabilities that give a container no extra privileges on its node: those of the Pod Security
-level `baseline` (k8s.io/pod-security-admission policy/check_capabilities_baseline.go), and those
-that `kubectl debug`, service meshes and databases usually add.
+"""Capabilities that give a container no extra privileges on its node.
+
+They are those of the Pod Security level `baseline` (k8s.io/pod-security-admission
+policy/check_capabilities_baseline.go), and those that `kubectl debug`, service meshes and databases
+usually add.
 """

@@ -16,8 +16,10 @@ _LABEL_VALUES: Final[Mapping[tuple[ProtectFrom, ProtectFrom], str]] = {
     (_AGENTS, _EVERYONE): "Everyone-on-trial",
     (_PEOPLE, _EVERYONE): "People-and-Everyone-on-trial",
 }
-"""The label value for each pair of `protectFrom` levels: the strictest among the environments in
-Enforce mode, and the strictest among all environments.
+"""The label value for each pair of `protectFrom` levels.
+
+The first level is the strictest among the environments in Enforce mode. The second is the strictest
+among all environments.
 """
 
 

@@ -41,12 +41,11 @@ from countersign.kube.times import parse_time, render_time
 
 RETAIN: Final = "Retain"
 INVENTORY_KEY: Final = "inventory"
-"""The key in the record's ConfigMap that lists the objects that the operator saw
-(features/undo/history/inventory.py).
-"""
+"""The ConfigMap key with the objects that the operator saw (features/undo/history/inventory.py)."""
 LOST_KEY: Final = "lost"
-"""The ConfigMap key with a JSON list of the objects that are missing from the history. It is added
-after the deletion.
+"""The ConfigMap key with a JSON list of the objects that are missing from the history.
+
+It is added after the deletion.
 """
 OBJECTS_KEY: Final = "objects.json.gz"
 """The ConfigMap key with the PVCs, as a JSON list of manifests.
@@ -69,8 +68,9 @@ class RetentionAnnotation:
     """The name of the retention record that retains the volume."""
     until: datetime
     creator: str = ""
-    """The PVC's creator, if the PVC may be own work. Stored here so that it is still known after
-    the StatefulSet is deleted.
+    """The PVC's creator, if the PVC may be own work.
+
+    It is stored here so that it is still known after the StatefulSet is deleted.
     """
 
     def serialize(self) -> str:
@@ -179,9 +179,7 @@ class RetentionRecord:
     revoked: bool = False
     unused: bool = False
     awaits_check: bool = False
-    """True if the record has an inventory, but does not yet list the objects that are missing from
-    the history.
-    """
+    """True if the record has an inventory, but does not yet list what the history is missing."""
 
     @property
     def is_for_deletion_by_creator(self) -> bool:

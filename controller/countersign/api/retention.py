@@ -9,12 +9,15 @@ from typing import Final, NamedTuple
 from countersign.kube.times import format_stored_time
 
 HISTORY_WRITABLE: Final = "HistoryWritable"
-"""A condition type on the `default` environment, and on a deletion's change request if a test write
-to the history failed.
+"""The type of the condition that says whether the history can be written.
+
+The `default` environment has it. A deletion's change request gets it if a test write to the history
+failed.
 """
 NEVER_PROMISED: Final = "NeverPromised"
-"""The HistoryWritable reason on a change request whose reviewers were never told that the objects
-can be restored.
+"""A reason of the HistoryWritable condition on a change request.
+
+It means that the reviewers were never told that the objects can be restored.
 """
 
 

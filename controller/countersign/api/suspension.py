@@ -32,8 +32,9 @@ It has a different prefix from Countersign's other annotations, because approval
 CONDITION: Final = "Suspended"
 """The condition type on an AgentIdentity while its agent is suspended."""
 REQUEST_CONDITION: Final = "AgentSuspended"
-"""The condition type on the open change requests of a suspended agent, and on those that
-would resume it.
+"""The condition type on the open change requests of a suspended agent.
+
+The change requests that would resume the agent have it too.
 """
 
 MAX_REASON: Final = 256

@@ -35,8 +35,9 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.trust import allow_legacy_ca_certificates
 
 NAME: Final = "countersign-selftest"
-"""The name of the temporary namespace and AgentIdentity, and of the ServiceAccount that creates
-them.
+"""The name of the temporary namespace and AgentIdentity.
+
+The ServiceAccount that creates them has the same name.
 """
 AGENT_ACCOUNT: Final = "countersign-selftest-agent"
 _NAMESPACES_PATH: Final = "/api/v1/namespaces"

@@ -84,7 +84,7 @@ class LiveReadResult:
     """What was read from the API server after the admission request arrived."""
 
     snapshot: Snapshot
-    """Change requests and namespaces that the query did not ask for are still those of the cache."""
+    """Change requests and namespaces that the query did not ask for still come from the cache."""
     namespace: Namespace | None
     """None if the namespace no longer exists."""
     losses: Mapping[Target, Losses]

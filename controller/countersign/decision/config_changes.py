@@ -1,5 +1,7 @@
-"""Determines which environments require approval for a change to an AgentIdentity, Reviewer or
-ProtectedEnvironment (docs/reference/decision-rules.md, Removing protection).
+"""Determines which environments require approval for a change to our custom resources.
+
+These are AgentIdentities, Reviewers and ProtectedEnvironments (docs/reference/decision-rules.md,
+Removing protection).
 """
 
 from collections.abc import Iterable
@@ -39,7 +41,10 @@ class ConfigApprovalRequirement:
     weakenings: tuple[str, ...] = ()
     """One phrase for each protection that the change removes."""
     unapprovable: bool = False
-    """Nobody can approve the change, because no environment defines who may."""
+    """Whether nobody can approve the change.
+
+    Either the environment `default` is missing, or no rule covers this kind of change.
+    """
 
 
 ConfigResource: TypeAlias = AgentIdentity | Reviewer | ProtectedEnvironment
@@ -57,8 +62,9 @@ def find_approval_needed_for_config_change(
     snapshot: Snapshot,
     now: datetime,
 ) -> ConfigApprovalRequirement:
-    """The approval that a change to one of our custom resources requires; `old` and `new` are the
-    parsed objects.
+    """Returns the approval that a change to one of our custom resources requires.
+
+    `old` and `new` are the parsed objects.
     """
     match old, new:
         case (ProtectedEnvironment() as before, None) if change.kind == ENVIRONMENTS:
@@ -135,14 +141,15 @@ def find_approval_needed_for_config_change(
 
 
 def _list_all_environments(snapshot: Snapshot) -> Environments:
-    """Changes that belong to no single environment must satisfy all environments, and so the
-    strictest one.
+    """Returns all environments, for a change that belongs to no single one.
+
+    Such a change must satisfy every environment, and so the strictest one.
     """
     return tuple(snapshot.environments.values())
 
 
 def _force_enforce_mode(environments: Environments) -> Environments:
-    """Copies of the environments in Enforce mode, even if they are in Audit mode."""
+    """Returns copies of the environments with their mode set to Enforce."""
     return tuple(replace(each, mode=Mode.ENFORCE) for each in environments)
 
 

@@ -1,5 +1,6 @@
-"""Validates AgentIdentities, Reviewers and ProtectedEnvironments: lock-outs, weak or duplicate
-keys, two people with one username.
+"""Validates AgentIdentities, Reviewers and ProtectedEnvironments.
+
+It finds problems such as lockouts, weak or duplicate keys, and two people with one username.
 
 Each error is a sentence that says what to change. A problem that may disappear over time is only a
 warning.
@@ -290,8 +291,9 @@ def _validate_subjects(
 def _reject_identity_matching_its_author(
     identity: AgentIdentity, requester: UserInfo
 ) -> Iterator[str]:
-    """Nobody may turn their own account into an agent, because agents cannot change AgentIdentities
-    and so could not revert that.
+    """Yields an error for each subject that would turn the requester into an agent.
+
+    Agents cannot change AgentIdentities, so the requester could not revert that.
     """
     for subject in identity.subjects:
         if subject_matches_user(subject, requester):
@@ -309,8 +311,11 @@ def _warn_if_all_reviewers_are_sponsors(identity: AgentIdentity, snapshot: Snaps
 
 
 def _matches_system_identities(subject: Subject) -> bool:
-    """Whether the subject matches identities of the cluster itself: all `system:*` names except
-    system:serviceaccounts:<namespace>.
+    """Whether the subject matches identities of the cluster itself.
+
+    These are the built-in controllers' ServiceAccounts, kube-system's ServiceAccounts as a whole,
+    and the users and groups whose names begin with `system:`. The group
+    system:serviceaccounts:<namespace> is an exception, unless the namespace is kube-system.
     """
     match subject.kind:
         case SubjectKind.SERVICE_ACCOUNT:
@@ -341,7 +346,8 @@ def _matches_system_identities(subject: Subject) -> bool:
 def _has_agent_specific_group_or_extra(subject: Subject) -> bool:
     """Whether a group or an extra value distinguishes the agent from other users.
 
-    `system:` groups and the extra values that the API server adds do not count.
+    `system:` groups do not count. An extra value that the API server adds counts only if the
+    subject gives it exactly, without a glob.
     """
     has_group = any(not group.startswith("system:") for group in subject.groups)
     return has_group or has_distinguishing_extra(subject)
@@ -426,10 +432,10 @@ def _validate_self_confirmation_keys(
     web_ui_config: WebUiConfig | None,
     now: datetime,
 ) -> Iterator[str]:
-    """A confirming key must require a touch, so that an agent with this person's credentials cannot
-    use it.
+    """Yields the errors in a Reviewer's confirming keys.
 
-    The same key may also be registered for approving.
+    A confirming key must require a touch, so that an agent with this person's credentials cannot
+    use it. The same key may also be registered for approving.
     """
     registered = {
         public.blob: other.meta.name
@@ -468,7 +474,10 @@ def _reject_reopening_unapproved_reviewer_signup(snapshot: Snapshot) -> Iterator
 
 
 def _exception_overlaps_subject(exempted_subject: Subject, agent_subject: Subject) -> bool:
-    """Whether an environment's exception matches some of the same users as an agent's subject."""
+    """Whether an environment's exception matches some of the same users as an agent's subject.
+
+    Only subjects of the same kind are compared, and only by name and namespace.
+    """
     if exempted_subject.kind is not agent_subject.kind:
         return False
     match exempted_subject.kind:

@@ -1,11 +1,12 @@
 """Finds the changes of labels and annotations after which another tool may delete an object.
 
-Such an update is judged like the deletion: the same environments apply, own work is free, and the
-volumes are retained first. But its act also has the digest of the new values. So the approval
-covers these values, and not a deletion by the agent itself.
+Such an update is judged like the deletion: the same environments apply, own work needs no approval,
+and the volumes are retained first. But its act also has the digest of the new values. So the
+approval covers these values, and not a deletion by the agent itself.
 
-Tools differ in how they read letter case. So a value deletes, or used to spare, in any case, but
-still spares only as the table spells it.
+Some tools ignore letter case and others do not, so this module assumes the worse of the two. It
+ignores case when it asks whether a new value deletes the object, or whether an old value spared it.
+A new value spares the object only if it is spelled exactly as in the table.
 """
 
 import re
@@ -36,7 +37,10 @@ def find_triggers(request: Request, table: Iterable[DeletionTrigger]) -> list[De
 def drop_unknown_applications(
     request: Request, triggers: Iterable[DeletionTrigger], applications: Collection[str]
 ) -> list[DeletionTrigger]:
-    """`applications` has the label values by which Argo CD tracks its Applications' objects."""
+    """Drops the rows whose new value must name an Argo CD Application, but names none.
+
+    `applications` has the label values by which Argo CD tracks its Applications' objects.
+    """
     return [
         row
         for row in triggers
@@ -115,7 +119,10 @@ def _rank_new_value(row: DeletionTrigger, value: str) -> int:
 
 
 def _is_postponed(before: str, after: str) -> bool:
-    """False unless both are plain durations, or times in the same form."""
+    """Whether the new deadline is no earlier than the old one.
+
+    Returns False unless both are plain durations, or times in the same form.
+    """
     old = _DURATION.fullmatch(before)
     new = _DURATION.fullmatch(after)
     if old and new:

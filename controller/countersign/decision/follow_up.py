@@ -1,7 +1,7 @@
-"""Denies an agent's other ways to the same end (docs/reference/decision-rules.md, Follow-up denials).
+"""Finds the destructive requests that an agent may try after a denial.
 
 Once an agent is denied in a namespace, it cannot delete, suspend or scale to zero anything there
-that it did not create.
+that it did not create (docs/reference/decision-rules.md, Follow-up denials).
 
 This guides well-behaved agents, and is not a security boundary. It is therefore decided from the
 cache, and nothing here ever allows a protected change.
@@ -39,8 +39,9 @@ _POD_REPLACING_KINDS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class FollowUpBlock:
-    """The change request that blocks an agent's destructive requests in a namespace. `until` is
-    None while that request is pending.
+    """The change request that blocks an agent's destructive requests in a namespace.
+
+    `until` is None while that request is pending.
     """
 
     request: ChangeRequest
@@ -98,8 +99,9 @@ def find_namespaces_blocked_after_denial(
 def _is_request_still_relevant(
     namespace_name: str, request: ChangeRequest, snapshot: Snapshot
 ) -> bool:
-    """Whether the request concerns the current namespace of that name, not an earlier one, and
-    still requires approval.
+    """Whether the request concerns the current namespace, and still requires approval.
+
+    An earlier namespace of the same name does not count.
     """
     namespace = snapshot.namespaces.get(namespace_name)
     if namespace is None or (
@@ -119,8 +121,9 @@ def _is_superseded_by_newer_request(request: ChangeRequest, snapshot: Snapshot) 
 
 
 def get_destructive_verb(request: Request) -> str:
-    """A verb for how the request destroys its object or stops what runs on it, such as "delete" or
-    "cordon"; "" for ordinary rollouts and fixes.
+    """Returns a verb for how the request destroys its object or stops what runs on it.
+
+    Examples are "delete" and "cordon". Returns "" for ordinary rollouts and fixes.
     """
     old = request.old_object
     if (
@@ -155,8 +158,9 @@ def get_destructive_verb(request: Request) -> str:
 
 
 def will_controller_not_recreate_object(request: Request) -> bool:
-    """Whether the object has a controller that will not recreate it: unfinished work such as a
-    running Job, or a rollout's revision history.
+    """Whether the object has a controller that will not recreate it.
+
+    That is so for unfinished work such as a running Job, and for a rollout's revision history.
     """
     old = request.old_object
     if not (controller := get_controller_reference(old)):

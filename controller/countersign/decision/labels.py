@@ -1,7 +1,8 @@
 """Determines which of our labels and annotations an object gets when somebody writes it.
 
-The labelling webhook applies these rules. The mutating admission policy (policies/desired_metadata.py)
-has the same rules in CEL, and tests/policies/test_label_webhook.py compares the two.
+The labelling webhook applies these rules. The mutating admission policy
+(policies/desired_metadata.py) has the same rules in CEL, and tests/policies/test_label_webhook.py
+compares the two.
 """
 
 import re
@@ -58,10 +59,13 @@ class LabellingContext:
     """What the labelling rules need besides the admission request."""
 
     agent: str
-    """The name of the requester's AgentIdentity; "" if the requester is not an agent."""
+    """The name of the requester's AgentIdentity, or "" if the requester is not an agent.
+
+    It can also be the name of a ServiceAccount (`get_implicit_agent_name`).
+    """
     environments: Sequence[ProtectedEnvironment]
     namespace_labels: Mapping[str, str] | None
-    """The labels of the object's namespace; None if it has no namespace."""
+    """The labels of the object's namespace; None if there is none, or no rule needs its labels."""
     operator: str
     """The operator's username."""
     secrets: bool
@@ -90,7 +94,8 @@ def select_environments_tracking_human_creators(
 ) -> list[ProtectedEnvironment]:
     """The environments in which objects created by people get a label and the creator annotation.
 
-    In other environments, Countersign writes nothing on people's objects.
+    In other environments, Countersign writes nothing on people's objects. Namespaces are an
+    exception: they get the creator annotation if any environment requires approval from people.
     """
     return [
         each
@@ -102,10 +107,10 @@ def select_environments_tracking_human_creators(
 
 
 def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: str) -> str:
-    """If the user is a ServiceAccount in a namespace whose accounts are all agents, returns its
-    name; otherwise "".
+    """Returns the user's ServiceAccount name if all accounts of its namespace are agents, or "".
 
-    Such an account counts as an agent even without an AgentIdentity.
+    Such an account counts as an agent even without an AgentIdentity. This never applies to
+    Countersign's own namespace, or to namespaces whose names begin with `kube-`.
     """
     if not user.username.startswith(SERVICE_ACCOUNT_PREFIX):
         return ""
@@ -117,7 +122,11 @@ def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: s
 
 
 def build_label_patch(request: Request, labelling_context: LabellingContext) -> list[Json]:
-    """The JSON patch that corrects our labels and annotations; empty if they are already correct."""
+    """Returns the JSON patch that corrects our labels and annotations.
+
+    The patch also preserves the finalizers that an agent's update would drop. It is empty if
+    nothing needs correcting.
+    """
     new = request.object or {}
     writer = _get_agent_label_value(request, labelling_context.agent)
     by_person = _is_human_creation_to_label(request, labelling_context)
@@ -143,7 +152,7 @@ def build_label_patch(request: Request, labelling_context: LabellingContext) -> 
 def _keep_labels(
     request: Request, labelling_context: LabellingContext, creator: str
 ) -> dict[str, str]:
-    """Our labels as the request has them, or as they are stored where it may not drop them."""
+    """Returns our labels as sent, with the stored value of each that the request may not drop."""
     sent = get_string_map(request.object, "metadata", "labels")
     stored = get_string_map(request.old_object, "metadata", "labels")
     labels = {key: sent.get(key, "") for key in (LABEL_PROTECTED, LABEL_AGENT, LABEL_PERSON)}
@@ -323,8 +332,9 @@ def _only_removes(old: Mapping[str, str], new: Mapping[str, str], keys: Sequence
 def _build_metadata_patch(
     document: JsonObject, metadata_field: str, desired_values: Mapping[str, str]
 ) -> Iterator[Json]:
-    """The JSON patch operations that set these labels or annotations, and remove those whose value
-    is "".
+    """Yields the JSON patch operations that set these labels or annotations.
+
+    The value "" removes a key.
     """
     present = get_string_map(document, "metadata", metadata_field)
     if not present and any(desired_values.values()):
@@ -340,7 +350,7 @@ def _build_metadata_patch(
 
 
 def _preserve_finalizers(request: Request) -> Iterator[Json]:
-    """Preserves the finalizers of an object that a client replaces from a file without any.
+    """Preserves an object's finalizers if the update has none, as when it comes from a file.
 
     If the object is terminating, the client is removing them on purpose, and the agent rules deny
     that.

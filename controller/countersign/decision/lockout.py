@@ -1,8 +1,9 @@
-"""Keeps an AgentIdentity from turning administrators or reviewers into agents, who could then
-neither delete it nor approve its deletion.
+"""Keeps an AgentIdentity from turning administrators or reviewers into agents.
 
-Only the names in RBAC are known: not who is in a group, nor what a cloud provider grants.
-docs/operations/break-glass.md has the way out for those cases.
+They could then neither delete the AgentIdentity nor approve its deletion.
+
+This module knows only the names in RBAC. It knows neither who is in a group, nor what a cloud
+provider grants. docs/operations/break-glass.md says how to recover in those cases.
 """
 
 from collections.abc import Collection, Iterator
@@ -40,7 +41,9 @@ class People:
 
 
 def find_lockouts(identity: AgentIdentity, people: People, author: UserInfo) -> Iterator[str]:
-    """An administrator may register other administrators, because an agent may really have such
+    """Yields an error for each subject that would turn reviewers or administrators into agents.
+
+    An administrator may register other administrators, because an agent may really have such
     permissions. The author never matches the identity, so one administrator remains.
     """
     for subject in identity.subjects:
@@ -70,7 +73,7 @@ def has_distinguishing_extra(subject: Subject) -> bool:
 
 
 def _list_required_groups(subject: Subject) -> set[str]:
-    """Without the `system:` groups, which distinguish nobody."""
+    """Returns the subject's groups, except the `system:` groups, which distinguish nobody."""
     groups = set(subject.groups)
     if subject.kind is SubjectKind.GROUP:
         groups.add(subject.name)

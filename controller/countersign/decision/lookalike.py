@@ -32,8 +32,9 @@ def describe_invisible_characters(name: str) -> str:
 
 
 def describe_confusable_name(name: str, other_names: Iterable[str]) -> str:
-    """Says what a name may be mistaken for, as the end of a sentence, or "". `other_names` are
-    other people's names.
+    """Says what a name may be mistaken for, as the end of a sentence, or returns "".
+
+    `other_names` are other people's names.
     """
     if name.isascii():
         # Even an ASCII name can be confused with another person's name whose characters only look
@@ -61,8 +62,9 @@ def _describe_lookalike(name: str, other_names: Iterable[str]) -> str:
 
 @lru_cache(maxsize=8192)
 def _fold_confusables(name: str) -> str:
-    """Replaces each character by the Latin letter that it looks like, in any width, composition or
-    script.
+    """Replaces Cyrillic and Greek letters by the Latin letters that they look like.
+
+    It first normalizes the name (NFKC), so that width and composition make no difference.
     """
     return unicodedata.normalize("NFKC", name).translate(_LATIN_LOOKALIKES)
 

@@ -1,5 +1,7 @@
-"""Determines whether registering a Reviewer requires approval yet (docs/reference/decision-rules.md, Removing
-protection).
+"""Determines whether registering a Reviewer requires approval yet.
+
+In a new installation it does not, because nobody could approve the first Reviewers
+(docs/reference/decision-rules.md, Registration).
 """
 
 from datetime import datetime
@@ -14,11 +16,9 @@ def do_new_reviewers_need_approval(snapshot: Snapshot, now: datetime) -> bool:
     """Whether new Reviewers and keys require approval. That is so in three cases:
 
     1. The environment `default` says so.
-
     2. `default` does not exist.
-
     3. Reviewers have approved a change, and every environment has at least one more reviewer than
-    it requires.
+       it requires.
 
     In the third case the operator updates `default` within seconds, and registration stays closed.
     With fewer reviewers, an admin who is not a Reviewer could register nobody, because their

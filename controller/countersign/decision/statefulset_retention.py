@@ -1,7 +1,7 @@
-"""Finds the PVCs that the StatefulSet controller deletes when a StatefulSet is scaled down or
-deleted (KEP-1847).
+"""Finds the PVCs that Kubernetes deletes when a StatefulSet is scaled down or deleted (KEP-1847).
 
-The controller matches PVCs only by name, so it also deletes PVCs that somebody else created.
+The StatefulSet controller matches PVCs only by name, so it also deletes PVCs that somebody else
+created.
 """
 
 from collections.abc import Iterable
@@ -14,10 +14,10 @@ RETENTION_POLICY_PATH = ("spec", "persistentVolumeClaimRetentionPolicy")
 def find_auto_deleted_pvcs(
     stateful_set: JsonObject, pvc_names: Iterable[str], *, new: bool
 ) -> tuple[str, ...]:
-    """The PVCs, among the given ones in its namespace, that a StatefulSet may delete when it is
-    scaled down.
+    """Returns the PVCs that a StatefulSet may delete when it is scaled down.
 
-    For a `new` StatefulSet, also those that it may delete when it is deleted.
+    `pvc_names` are the PVCs in its namespace. For a `new` StatefulSet, the result also has those
+    that it may delete when it is deleted.
     """
     when = ("whenScaled", "whenDeleted") if new else ("whenScaled",)
     return (

@@ -1,5 +1,6 @@
-"""Finds the parts of a change to an AgentIdentity, Reviewer or ProtectedEnvironment that remove
-protection (invariant 10).
+"""Finds the parts of a change that remove protection (invariant 10).
+
+It compares two versions of an AgentIdentity, Reviewer or ProtectedEnvironment.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -119,8 +120,9 @@ def find_namespaces_covered_elsewhere(
     environments: Iterable[ProtectedEnvironment],
     namespaces: Mapping[str, Namespace],
 ) -> frozenset[str]:
-    """The namespaces that `new` excludes, and that another environment protects at least as well as
-    `old` did.
+    """Returns the newly excluded namespaces that another environment still protects.
+
+    That environment must protect them at least as well as `old` did.
 
     This only affects the message to users. It never allows a change, because two concurrent changes
     could each rely on the environment that the other one weakens.
@@ -177,8 +179,9 @@ def list_changes_weakening_agent_identity(
 
 
 def list_changes_widening_who_can_approve(old: Reviewer | None, new: Reviewer) -> tuple[str, ...]:
-    """One phrase for each way in which the change widens who can approve: a new reviewer, username,
-    key or team, or a later key expiry.
+    """Returns one phrase for each way in which the change widens who can approve.
+
+    The ways are a new reviewer, username, key or team, and a later key expiry.
     """
     if old is None:
         return ("a reviewer is registered",)
@@ -204,8 +207,8 @@ def list_changes_widening_who_can_approve(old: Reviewer | None, new: Reviewer) -
 def adds_self_confirmation_keys(old: Reviewer | None, new: Reviewer) -> bool:
     """Whether the change lets a key confirm this person's own changes.
 
-    Adding a username counts too, because the existing keys could then confirm that username's
-    requests.
+    Any change of such a key's expiry counts. So does adding a username, because the existing keys
+    could then confirm that username's requests.
     """
     before = (
         {strip_key_comment(key.public_key): key.not_after for key in old.confirming_keys}
@@ -225,9 +228,10 @@ def adds_self_confirmation_keys(old: Reviewer | None, new: Reviewer) -> bool:
 def list_sponsorships_lost_by_reviewer_change(
     old: Reviewer | None, new: Reviewer, identities: Iterable[AgentIdentity]
 ) -> tuple[str, ...]:
-    """One phrase for each AgentIdentity that names as sponsor a username which this Reviewer drops.
+    """Returns one phrase for each AgentIdentity whose sponsor has a username that is dropped.
 
-    Afterwards the person could approve that agent's requests.
+    The AgentIdentity either lists that username, or takes its sponsor from the requester's
+    username. After the change, the person could approve that agent's requests.
     """
     if old is None or not new.keys:
         return ()
@@ -264,8 +268,9 @@ def are_subjects_covered(subjects: Iterable[Subject], *, by: Iterable[Subject]) 
 
 
 def subject_covers(broader_subject: Subject, narrower_subject: Subject) -> bool:
-    """Whether `broader_subject` certainly matches every user that `narrower_subject` matches. Returns False in case of
-    doubt.
+    """Whether `broader_subject` certainly matches every user that `narrower_subject` matches.
+
+    Returns False in case of doubt.
     """
     return (
         broader_subject.kind is narrower_subject.kind
@@ -292,9 +297,9 @@ def _subject_name_covers(broader_subject: Subject, narrower_subject: Subject) ->
 
 
 def _globs_cover_values(broader_globs: Iterable[str], narrower_globs: Iterable[str]) -> bool:
-    """Whether the `broader_globs` globs match every value that a `narrower_globs` glob matches.
+    """Whether `broader_globs` match every value that one of `narrower_globs` matches.
 
-    Without narrow globs, a user may have any value or none, so the result is False.
+    If `narrower_globs` is empty, a user may have any value or none, so the result is False.
     """
     globs, values = tuple(broader_globs), tuple(narrower_globs)
     return bool(values) and all(
@@ -305,7 +310,8 @@ def _globs_cover_values(broader_globs: Iterable[str], narrower_globs: Iterable[s
 def _glob_covers(broader_glob: str, narrower_glob: str) -> bool:
     """Whether `broader_glob` matches everything that `narrower_glob` matches.
 
-    In the text of `narrower_glob`, `*` matches all characters, and `?` every character but a star.
+    It matches the broader glob against the text of the narrower one. There, its `*` matches any
+    characters, and its `?` matches any one character except a `*`.
     """
     return broader_glob == narrower_glob or bool(
         compile_glob(broader_glob, single_character_regex="[^*]").fullmatch(narrower_glob)
@@ -318,8 +324,9 @@ def strip_key_comment(public_key: str) -> str:
 
 
 def is_selector_superset(old: Selector, new: Selector) -> bool:
-    """Whether the new selector certainly matches everything that the old one does, because each new
-    requirement follows from an old one.
+    """Whether the new selector certainly matches everything that the old one does.
+
+    That is so if each new requirement follows from an old one.
     """
     before = _list_selector_requirements(old)
     return all(

@@ -36,10 +36,10 @@ class ExtractedRecord(NamedTuple):
 _JSON_START: Final = re.compile(r'[{"]|\[\s*[\[{"]')
 
 _LINE_PREFIX: Final = re.compile(r'(?:[^{"]++|(?<==)"(?:[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
-"""Matches what may precede a record: timestamps, pod names, the labels that logcli prints, or
-syslog's structured data (RFC 5424).
+"""Matches what may precede a record on its line.
 
-Quoted values may contain anything.
+That can be timestamps, pod names, the labels that logcli prints, or syslog's structured data (RFC
+5424). Quoted values may contain anything.
 """
 
 _STDERR_PREFIX: Final = re.compile(r",\d{3} (?:DEBUG|INFO|WARNING|ERROR|CRITICAL) ")

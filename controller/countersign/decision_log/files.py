@@ -27,16 +27,17 @@ _JSON_DOCUMENT_START: Final = re.compile(r'\s*(?:\[\s*(?:[\[{"]|\Z)|\{\s*\Z)')
 """Matches the first line of a JSON document that spans several lines or is a list."""
 
 _RECORD_BOUNDARY: Final = re.compile(r'(?<=,"hash":"[0-9a-f]{64}"\})(?=\{")')
-"""Matches between two records on one line: Vector omits the newline after the last line of an S3
-object, and Firehose omits all newlines.
+"""Matches between two records on one line.
 
-Text from agents cannot match, because its quotes are escaped.
+Vector omits the newline after the last line of an S3 object, and Firehose omits all newlines. Text
+from agents cannot match, because its quotes are escaped.
 """
 
 _CONTAINERD_PREFIX: Final = re.compile(r"\S+ stdout ([PF]) ")
 _RUNTIME_LINE_LIMIT: Final = 16_384
-"""Container runtimes split lines after this many characters. containerd marks all parts but the
-last with P.
+"""Container runtimes split lines after this many characters.
+
+containerd marks all parts but the last with P.
 """
 
 

@@ -48,7 +48,7 @@ class HashChain:
         return page[start : start + 32].hex().replace(_EMPTY_HASH, "")
 
     def add_record(self, seq: int, previous_hash: str, record_hash: str, log_position: int) -> bool:
-        """Adds a record. Returns whether its hashes match those of its predecessor and successor."""
+        """Adds a record, and returns whether its hashes match its predecessor and successor."""
         page = self._pages.setdefault(seq >> 4, bytearray(16 * 32))
         start = (seq & 15) * 32
         page[start : start + 32] = bytes.fromhex(record_hash)

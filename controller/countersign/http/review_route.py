@@ -35,8 +35,10 @@ _SMALL_BODY_BYTES: Final = 128 * 1024
 
 _Handler = Callable[[Request], Coroutine[Any, Any, Response]]
 AnswerUnreadable = Callable[[ReviewRequest, HTTPStatus], Response | None]
-"""Answers a review whose objects cannot be read, given its header and the HTTP error that the API
-server gets otherwise.
+"""Answers a review whose objects cannot be read.
+
+It receives the review's header and an HTTP error status. If it returns None, the API server gets
+that error.
 """
 _UNREADABLE: Final = (
     HTTPStatus.BAD_REQUEST,

@@ -21,7 +21,9 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 IDLE_TIMEOUT: Final = 120
-"""In seconds. It must exceed the 90 s for which the API server keeps an idle connection, since that
+"""Seconds after which the server closes an idle connection.
+
+This must exceed the 90 s for which the API server keeps an idle connection, because the API server
 never retries a POST on a closed one.
 """
 
@@ -34,8 +36,10 @@ SHUTDOWN_TIMEOUT: Final = 9
 """
 
 MAX_UNREAD_BYTES: Final = 128 * 1024
-"""The limit on received bytes that the application leaves unread. uvicorn stops reading a body at
-half of this, so any more bytes are oversized headers, or were sent after the response.
+"""The limit on received bytes that the application leaves unread.
+
+uvicorn stops reading a body at half of this, so any more bytes are oversized headers, or were sent
+after the response.
 """
 
 

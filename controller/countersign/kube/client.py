@@ -38,8 +38,10 @@ MAX_PAGE_OBJECTS: Final = 250
 # twelve times as much memory.
 _MAX_PAGE_BYTES: Final = 2_000_000
 _WATCH_CACHE_QUERY: Final = {"resourceVersion": "1", "resourceVersionMatch": "NotOlderThan"}
-"""Without these parameters, the API server waits until its cache has all earlier writes. It asks
-etcd for that at most every 100 ms (apiserver pkg/storage/cacher/progress).
+"""The query parameters that let the API server answer a list from its cache at once.
+
+Without them, it waits until its cache has all earlier writes. It asks etcd for that at most every
+100 ms (apiserver pkg/storage/cacher/progress).
 """
 
 _TOKEN_RELOAD_INTERVAL: Final = 10.0  # seconds; the kubelet renews a token long before it expires
@@ -99,8 +101,9 @@ class KubernetesApi:
         self._user_agent = user_agent
         self._clock = clock
         self.clock_ahead = timedelta()
-        """How far our clock is ahead of the API server's, from the Date header of its last response
-        (whole seconds).
+        """How far our clock is ahead of the API server's.
+
+        It is computed from the Date header of the last response, which has only whole seconds.
         """
 
     async def close(self) -> None:

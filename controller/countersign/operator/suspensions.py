@@ -44,8 +44,9 @@ from countersign.presentation.markup import escape_markup
 
 POLL: Final = timedelta(seconds=0.2)
 POLICY_LOAD_TIMEOUT: Final = 10.0
-"""Seconds that the API server may take to load the policy. After that, the suspension is reported
-as not in force.
+"""Seconds that the API server may take to load the policy.
+
+After that, the suspension is reported as not in force.
 """
 
 _IDENTITIES: Final = "agentidentities"

@@ -60,7 +60,9 @@ LOSES_DISK: Final = sets_non_retain_policy(_RECLAIM)
 LOSES_CLAIM: Final = join_terms_with_or(
     *(has_field_changed(f"spec.claimRef.{member}") for member in ("namespace", "name", "uid"))
 ) & (OLD.has_field("spec.claimRef") | has_non_retain_policy(NEW, _RECLAIM))
-"""Kubernetes releases a volume whose claimRef names no existing PVC, and applies its reclaim policy
+"""Whether the update changes a volume's claimRef in a way that may release the volume.
+
+Kubernetes releases a volume whose claimRef names no existing PVC, and applies its reclaim policy
 (pv_controller.go, syncVolume).
 """
 LOSES_REPLICAS: Final = _get_first_statefulset_ordinal(OLD).is_less_than(

@@ -62,8 +62,9 @@ ADMISSION_REQUESTER: Final = RequesterFields(
 )
 
 ACCESS_REVIEW_REQUESTER: Final = RequesterFields("request.user", "request.groups", "request.extra")
-"""The requester in the spec of a SubjectAccessReview, whose string fields are always present
-(apiserver pkg/authorization/cel/compile.go).
+"""The requester in the spec of a SubjectAccessReview.
+
+The spec's string fields are always present (apiserver pkg/authorization/cel/compile.go).
 """
 
 _REGEX_SAFE_CHARACTERS: Final = frozenset(

@@ -101,8 +101,9 @@ class ClusterConfig:
     now: datetime | None = None
     """The current time, rounded down. None if the admission objects must not depend on time."""
     jail: bool = False
-    """Whether the `policy_jail` FlowSchema throttles agents' writes to admission policies
-    (policies/hardened/policy_jail.py).
+    """Whether the `policy_jail` FlowSchema throttles agents' writes to admission policies.
+
+    policies/hardened/policy_jail.py builds it.
     """
     observed: ObservedOwners = field(default_factory=ObservedOwners)
     """Kinds and objects that own data."""

@@ -41,8 +41,9 @@ class AgentShard:
     """The agents that one CEL expression matches."""
 
     named: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The names of the AgentIdentities for each exact username, which is in lower case. The newest
-    username comes last.
+    """The names of the AgentIdentities for each exact username.
+
+    The usernames are in lower case, and the newest one comes last.
     """
     others: Mapping[str, str] = field(default_factory=dict)
     """For each AgentIdentity with globs or groups, a CEL condition that matches them."""

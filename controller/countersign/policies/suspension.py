@@ -58,8 +58,9 @@ _REMOVES_SUBJECT: Final = join_with_and(
         ),
     ),
 )
-"""CEL: whether the request deletes an AgentIdentity or removes one of its subjects. After that, the
-policy would no longer match the agent.
+"""CEL: whether the request deletes an AgentIdentity or removes one of its subjects.
+
+After that, the policy would no longer match the agent.
 """
 
 

@@ -54,16 +54,18 @@ ONLY_ADDS_SUSPENSION: Final = join_with_and(
         ),
     ),
 )
-"""CEL: whether a write to a status only adds a suspension in the requester's own name, or is the
-dry run that checks whether one is enforced.
+"""CEL: whether a write to a status only adds a suspension in the requester's own name.
+
+It is also true for the dry run that checks whether a suspension is enforced.
 """
 
 SUSPENSION_IMMUTABLE_VALIDATION: Final = build_validation(
     join_with_or(negate(_IS_IDENTITY_STATUS), negate(_WAS_SUSPENDED), _UNCHANGED),
     "This agent is suspended already. Nobody may change or remove a suspension: end it with `kubectl countersign resume`.",
 )
-"""Denies changing or removing an active suspension. It applies to the operator too, whose writes a
-mutating policy could change.
+"""Denies changing or removing an active suspension.
+
+It applies to the operator too, because a mutating policy could change the operator's writes.
 """
 
 ENDS_SUSPENSION: Final = join_with_and(

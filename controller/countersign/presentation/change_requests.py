@@ -10,8 +10,9 @@ from countersign.kube.document import JsonObject
 from countersign.presentation.request_view import RequestView
 
 TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
-"""Matches a truncated line of a change, and the line that replaces omitted lines
-(signatures/change_lines.py).
+"""Matches a truncated line of a change, and the line that replaces omitted lines.
+
+signatures/change_lines.py writes both.
 """
 
 _CONFIRMING_KEY: Final = re.compile(

@@ -18,8 +18,9 @@ from countersign.presentation.text import format_count
 _BUILT_IN_GROUPS: Final = frozenset(
     {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
 )
-"""For these API groups, we know what a deletion cascades to. Other kinds have controllers that may
-delete anything, also outside the cluster.
+"""The API groups for which we know what a deletion cascades to.
+
+Other kinds have controllers that may delete anything, also outside the cluster.
 """
 _ALL_OBJECTS: Final = "every object in the namespace"
 _DISPLAYED: Final = {

@@ -97,8 +97,9 @@ class Posture:
     open: tuple[OpenBypass, ...]
     """The open bypasses, the most severe first."""
     has_human_permissions: bool = False
-    """The agent also has the permissions of humans, whose groups are only known when they
-    authenticate.
+    """Whether the agent also has the permissions of humans.
+
+    Their groups are only known when they authenticate.
     """
 
     @property

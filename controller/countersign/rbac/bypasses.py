@@ -100,14 +100,16 @@ class Bypass:
     """Further permissions that open the same bypass. Few accounts have them without `permissions`.
     """
     direct: bool = False
-    """The agent needs only the API server for this bypass, so Countersign cannot enforce approval
-    for that agent.
+    """Whether the agent needs only the API server for this bypass.
+
+    If so, Countersign cannot enforce approval for that agent.
     """
     makes_privileged: bool = True
     """A ServiceAccount with these permissions counts as privileged."""
     takes_over_accounts: bool = False
-    """The ServiceAccount is only privileged if the permissions let it take over another privileged
-    one.
+    """Whether the permissions let a ServiceAccount take over other ServiceAccounts.
+
+    If so, they only make it privileged if one of those others is privileged.
     """
     blocked_by: BlockedBy = BlockedBy.NOWHERE
     deny_rules: tuple[AuthorizerDenyRule, ...] = ()

@@ -102,9 +102,7 @@ COMMON_PRIVILEGED_PERMISSIONS: Final = (
     *_APPROVAL_PERMISSIONS,
     *(right for bypass in _PRIVILEGED_BYPASSES for right in bypass.permissions),
 )
-"""Every ordinary role that makes a ServiceAccount privileged grants at least one of these
-permissions.
-"""
+"""Every ordinary role that makes a ServiceAccount privileged grants at least one of these."""
 
 
 def list_privileged_permissions(
@@ -171,8 +169,9 @@ class PrivilegedAccounts:
     """The privileged ServiceAccounts, and the roles that make a ServiceAccount privileged."""
 
     reasons: tuple[PrivilegeReason, ...] = ()
-    """One reason for each privileged ServiceAccount, the most severe first. Agents and built-in
-    controllers are left out.
+    """One reason for each privileged ServiceAccount, the most severe first.
+
+    Agents and built-in controllers are left out.
     """
     accounts: frozenset[NamespacedName] = BUILT_IN_ACCOUNTS
     """All privileged ServiceAccounts, including those of the built-in controllers."""
@@ -182,17 +181,19 @@ class PrivilegedAccounts:
     """The namespaces that have a ServiceAccount with privileged permissions outside its namespace.
     """
     cluster_wide_roles: frozenset[str] = frozenset()
-    """ClusterRoles that make a ServiceAccount privileged if they are bound cluster-wide, or in one
-    of `namespaces`.
+    """ClusterRoles that make a ServiceAccount privileged, depending on where they are bound.
+
+    They do so if they are bound cluster-wide, or in one of `namespaces`.
     """
     any_namespace_roles: frozenset[str] = frozenset()
     """ClusterRoles that make a ServiceAccount privileged in whichever namespace they are bound."""
     roles: frozenset[NamespacedName] = frozenset()
     """Roles that make a ServiceAccount privileged."""
     unapprovable_namespaces: frozenset[str] = frozenset({KUBE_SYSTEM})
-    """The namespaces in which no approval lets an agent use a privileged ServiceAccount: those in
-    `cross_namespace`, and those with a cloud account or with a privileged ServiceAccount that has a
-    direct bypass.
+    """The namespaces in which no approval lets an agent use a privileged ServiceAccount.
+
+    They are those in `cross_namespace`, those with a cloud account, and those with a privileged
+    ServiceAccount that has a direct bypass.
     """
 
     def is_privileged(self, namespace: str, name: str) -> bool:

@@ -91,9 +91,7 @@ class PrivilegedAccountIndex:
         self._by_role: dict[RoleRef, set[Binding]] = {}
         self._by_home: dict[str, set[Binding]] = {}
         self._takeovers: dict[str, set[Binding]] = {}
-        """The bindings that only count if their namespace has a privileged ServiceAccount, by that
-        namespace.
-        """
+        """By namespace, the bindings that only count if it has a privileged ServiceAccount."""
         # The namespaces whose accounts or roles must be recomputed.
         self._invalid_homes: set[str] = set()
         self._invalid_roles: set[str] = set()

@@ -38,8 +38,9 @@ _LAST_LINES: Final = (
 def explain_signature_mismatch(
     signature: Signature, request: ChangeRequest, other_requests: Iterable[ChangeRequest]
 ) -> str:
-    """Return one or two sentences for the reviewer who signed. `other_requests` may include the
-    request itself.
+    """Returns the cause of the mismatch and its remedy, for the reviewer who signed.
+
+    `other_requests` may include the request itself.
     """
     beginning = f"The signature does not match the text of {request.meta.name}"
     for how, windows, signed in _generate_wrongly_saved_variants(_get_text_to_sign(request)):
@@ -74,8 +75,9 @@ def _get_text_to_sign(request: ChangeRequest) -> str:
 
 
 def _generate_wrongly_saved_variants(text_to_sign: str) -> Iterator[tuple[str, bool, bytes]]:
-    """Yield each way in which the statement may have been saved wrongly: a description, whether it
-    suggests Windows, and the resulting bytes.
+    """Yields each way in which the statement may have been saved wrongly.
+
+    Each item has a description, whether it suggests Windows, and the resulting bytes.
     """
     body = text_to_sign.removesuffix("\n")
     for mark, encoding, first in _ENCODINGS:

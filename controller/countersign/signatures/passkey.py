@@ -20,9 +20,10 @@ _AUTHENTICATOR_DATA_LENGTH: Final = 32 + 1 + 4  # relying party ID hash, flags, 
 
 
 def read_client_data(reader: SshWireReader, host: str) -> bytes:
-    """Return the clientDataJSON exactly as the browser wrote it.
+    """Returns the clientDataJSON exactly as the browser wrote it.
 
-    Raises WireFault unless it comes from a top-level page of this site.
+    Raises WireFault unless it is valid JSON from a top-level page of this site, and the passkey
+    signed no extensions.
     """
     origin = reader.read_name()
     document = reader.read_string()
@@ -66,7 +67,7 @@ class PasskeyAssertion(NamedTuple):
 
 
 def encode_passkey_signature(assertion: PasskeyAssertion, host: str) -> bytes:
-    """Encode a WebAuthn assertion as the signature field of an SSHSIG. Raises WireFault."""
+    """Encodes a WebAuthn assertion as the signature field of an SSHSIG. Raises WireFault."""
     data = assertion.authenticator_data
     if len(data) != _AUTHENTICATOR_DATA_LENGTH:
         raise WireFault("the passkey's response has extensions, or is truncated")

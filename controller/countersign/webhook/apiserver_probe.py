@@ -42,9 +42,7 @@ class ApiServerProbe:
         self._last_contact = self._clock.monotonic()
 
     def ready(self) -> str:
-        """Return "" if the replica is ready, or otherwise a message that says how long the API
-        server has not responded.
-        """
+        """Returns "" if the replica is ready, or else how long the API server has not responded."""
         silent = self._clock.monotonic() - self._last_contact
         return (
             ""

@@ -66,7 +66,7 @@ def create_app(
 
 
 def _reset_idle_timer(app: ASGIApp) -> ASGIApp:
-    """Middleware: report each request to its connection, which the server would close as idle."""
+    """Middleware: reports each request to its connection, so that it is not closed as idle."""
 
     async def handle_request(scope: Scope, receive: Receive, send: Send) -> None:
         scope["state"]["connection"].record_activity()

@@ -34,8 +34,9 @@ class AttemptLog:
         self._history = history
 
     def log_attempted_agent_write(self, request: Request) -> None:
-        """Record an agent's write. A logging failure does not block the write, since ordinary work
-        fails open.
+        """Records an agent's write.
+
+        A logging failure does not block the write, since ordinary work fails open.
         """
         agent = None
         # If the webhook cannot identify the requester now, it records the write anyway. The
@@ -53,8 +54,9 @@ class AttemptLog:
             _log.error("recording the attempt in review %s failed: %s", request.uid, error)
 
     def log_write_unless_history_will(self, request: Request) -> None:
-        """Record the write unless the history webhook will. This is for the labelling webhook,
-        which the API server calls first.
+        """Records the write unless the history webhook will.
+
+        This is for the labelling webhook, which the API server calls first.
         """
         if not self._history or request.subresource or request.group in UNSEEN_GROUPS:
             self.log_attempted_agent_write(request)

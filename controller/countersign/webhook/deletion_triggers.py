@@ -24,7 +24,10 @@ async def find_triggered_deletion(
     snapshot: Snapshot,
     timeout: float,
 ) -> Deletion | None:
-    """The deletion that may follow the update, if it would delete data. Raises CannotDecideError."""
+    """Returns the deletion that may follow the update if it may delete data, or else None.
+
+    Raises CannotDecideError.
+    """
     triggers = find_triggers(request, table)
     if any(row.names_application for row in triggers):
         applications = await live.list_application_labels(timeout=timeout)

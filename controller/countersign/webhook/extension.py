@@ -31,9 +31,16 @@ class WebhookExtension:
     """What a feature adds."""
 
     routers: Sequence[APIRouter] = ()
-    """Each is made by `create_admission_review_router`, so that its routes have the checks of /validate."""
+    """The feature's routers.
+
+    Each must come from `create_admission_review_router`, so that its routes have the same checks as
+    /validate.
+    """
     secret_paths: Mapping[str, Callable[[], str]] = field(default_factory=dict)
-    """By route, the whole path with its secret suffix, at which alone the route answers."""
+    """For each route with a secret, a function that returns its whole path, ending in the secret.
+
+    The route answers only at that path.
+    """
     recorder: DeletionRecorder | None = None
     finish: Callable[[], Awaitable[None]] | None = None
     """Called at shutdown, after the server has stopped."""

@@ -1,5 +1,6 @@
-"""The handler for /label, which returns the patch that sets Countersign's labels and annotations
-(policies/label_webhook.py). It never denies a request.
+"""Handles /label, which returns the patch that sets Countersign's labels and annotations.
+
+It never denies a request. policies/label_webhook.py builds its webhook configuration.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -35,8 +36,10 @@ _READ_TIMEOUT: Final = 2.0
 
 
 class Labeller:
-    """`secrets` says whether Secrets get the created-by annotation, and `unlabelled_kinds` get
-    none of our keys. `observe` is called with each request.
+    """Answers the admission reviews of the labelling webhook.
+
+    `secrets` says whether Secrets get the created-by annotation, and `unlabelled_kinds` get none of
+    our keys. `observe` is called with each request.
     """
 
     def __init__(
@@ -57,8 +60,10 @@ class Labeller:
         self._observe = observe
 
     async def handle_admission_review(self, body: bytes) -> HttpReply:
-        """Return the label patch. If this raises InvalidReviewError, the API server stores the object
-        without Countersign's labels.
+        """Returns the label patch.
+
+        If this raises InvalidReviewError, the API server stores the object without Countersign's
+        labels.
         """
         request = decode_admission_review(body)
         self._observe(request)
@@ -92,8 +97,9 @@ class Labeller:
         )
 
     def _choose_agent_label(self, user: UserInfo, snapshot: Snapshot) -> str:
-        """Choose the agent name as the MutatingAdmissionPolicy does: an AgentIdentity with the
-        exact username takes precedence.
+        """Chooses the agent name as the MutatingAdmissionPolicy does.
+
+        An AgentIdentity with the exact username takes precedence.
         """
         who = snapshot.directory.identify_user(user)
         names = who.identities if isinstance(who, Agent) else ()

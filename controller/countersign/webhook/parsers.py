@@ -1,5 +1,6 @@
-"""Implements `ResourceParsers`, which parses Countersign's custom resources from the JSON in an
-AdmissionReview.
+"""Implements `ResourceParsers`, which parses our custom resources in an AdmissionReview.
+
+It also finds the AgentIdentities that do not fit into the compiled CEL expressions.
 """
 
 from collections.abc import Callable, Iterable, Mapping

@@ -1,8 +1,12 @@
 """The core's routes that the API server posts AdmissionReviews to.
 
-Every failure is a denial: a 4xx with one sentence for an unreadable review, otherwise an
-AdmissionReview with `allowed: false`. http/review_route.py has the checks that run before these
-functions. Features add /history and /authorize.
+A route that decides never answers a failure with an allow. A review that is unreadable or exceeds a
+limit gets a 4xx with a short explanation, and a failed decision gets an AdmissionReview with
+`allowed: false`. After an HTTP error, the API server applies the webhook's failure policy, which
+lets labelling and revocations fail open.
+
+http/review_route.py has the checks that run before these functions. Features add /history and
+/authorize.
 """
 
 import logging

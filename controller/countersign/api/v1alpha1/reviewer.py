@@ -24,8 +24,9 @@ from countersign.api.v1alpha1.base import (
 from countersign.kube.document import JsonObject
 
 MAX_KEYS_PER_CHANGE: Final = 16
-"""The maximum number of keys that one change may add, so that one signed statement can list them
-all (signatures/change_lines.py).
+"""The maximum number of keys that one change may add.
+
+One signed statement must be able to list them all (signatures/change_lines.py).
 """
 _MAX_KEYS: Final = 64
 

@@ -256,8 +256,9 @@ class ProtectionReconciler:
         self._bundle: bytes | None = None
         self._satisfiable: Mapping[str, bool] = {}
         self._pending_reports: deque[tuple[float, Sequence[StatusReport]]] = deque()
-        """The status reports of each pass, with the time by which the API server has loaded that
-        pass's admission objects.
+        """The status reports of each pass that are not written yet.
+
+        Each entry has the time by which the API server has loaded that pass's admission objects.
         """
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:

@@ -56,8 +56,10 @@ _WEBHOOK_CONFIGURATIONS: Final = (
     "validatingwebhookconfigurations",
 )
 _AUTH_API_GROUPS: Final = ("authentication.k8s.io", "authorization.k8s.io")
-"""A webhook for these API groups sees everybody's tokens, and can rewrite an access review so that
-it checks a different user.
+"""The API groups of token reviews and access reviews, for which agents may not add webhooks.
+
+Such a webhook sees everybody's tokens, and can rewrite an access review so that it checks a
+different user.
 """
 _REMOVES_WEBHOOK: Final = "oldObject != null && oldObject.?webhooks.orValue([]).exists(old, object == null || !object.?webhooks.orValue([]).exists(new, new.name == old.name))"
 _ASK_SPONSOR: Final = "ask the person you work for to do it."

@@ -1,4 +1,4 @@
-// Passkeys, and pages that stay up to date. All else is HTML from the server.
+// This script handles passkeys and keeps pages up to date. The server renders everything else as HTML.
 
 const decode = text => Uint8Array.from(atob(text), character => character.charCodeAt(0));
 const encode = buffer => btoa(String.fromCharCode(...new Uint8Array(buffer)));
@@ -7,7 +7,7 @@ const all = selector => [...document.querySelectorAll(selector)];
 const pause = time => new Promise(resolve => setTimeout(resolve, time));
 const read = address => fetch(address).then(answer => (answer.ok ? answer.json() : null)).catch(() => null);
 
-// An error whose words are for people. They read no other.
+// An error whose message is written for the user. The messages of other errors are never shown.
 class Told extends Error {}
 
 function passkeys() {
@@ -17,7 +17,7 @@ function passkeys() {
 
 async function touch(challenge) {
   const { response } = await passkeys().get({ publicKey: { challenge, rpId: location.hostname, userVerification: "required" } });
-  const fits = /^\{"type":"webauthn.get","challenge":"[\w-]+","origin":/.test(atob(encode(response.clientDataJSON))); // as OpenSSH demands
+  const fits = /^\{"type":"webauthn.get","challenge":"[\w-]+","origin":/.test(atob(encode(response.clientDataJSON))); // OpenSSH requires these fields first, in this order.
   const verified = new Uint8Array(response.authenticatorData)[32] & 4;
   if (!fits || !verified) throw new Told("Countersign cannot verify this password manager's passkeys. Update it, or create a passkey on your phone.");
   return {
@@ -32,9 +32,9 @@ async function post(path, body) {
     method: "POST",
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify(body),
-    keepalive: true, // also while the page closes
+    keepalive: true, // The request must complete even if the page closes.
   }).catch(() => null);
-  const told = await answer?.json().catch(() => null); // a proxy may answer with its own page, also with 200
+  const told = await answer?.json().catch(() => null); // A proxy may answer with its own HTML, even with status 200.
   if (!told) throw new Told("Countersign did not answer. Try again in a moment, or reload the page.");
   if (!answer.ok) throw new Told(told.said);
   return told.said ?? "";
@@ -46,7 +46,7 @@ function show(text, failed = false) {
   said.classList.toggle("failed", failed);
 }
 
-// What sticks to the lower edge is in sight already: scrolling to it would take the target's name off the screen.
+// An element in the sticky bar at the bottom is already visible. Scrolling to it would move the target's name off the screen.
 function focus(element) {
   const edge = element.closest(".edge");
   element.focus({ preventScroll: !!edge && getComputedStyle(edge).position === "sticky" });
@@ -60,7 +60,9 @@ function explain(error) {
   return "This browser could not use a passkey. Try again, or open the link in another browser.";
 }
 
-// Runs `action` when the form is sent, and shows what it returns or throws. Buttons that go lose the focus.
+// Runs `action` when the form is submitted, and shows the message that it returns or throws.
+// The focus then moves to that message, because the pressed button may have disappeared.
+// After an error, it moves to the field at fault or back to the button, if that is still visible.
 function onSubmit(selector, action) {
   const form = one(selector);
   form?.addEventListener("submit", async event => {
@@ -80,14 +82,14 @@ function onSubmit(selector, action) {
   });
 }
 
-// This page as the server shows it now, or null.
+// Fetches this page again and returns it as a document, or null if the server does not answer.
 async function current() {
   const answer = await fetch(location.href).catch(() => null);
   return answer && new DOMParser().parseFromString(await answer.text(), "text/html");
 }
 
 const opened = Date.now();
-const FRESH = 4 * 60 * 1000; // a challenge to sign in counts for five minutes (session.py)
+const FRESH = 4 * 60 * 1000; // A sign-in challenge is valid for five minutes (session.py).
 
 onSubmit("form.sign-in", async form => {
   const fresh = Date.now() - opened < FRESH ? form : (await current())?.querySelector("form.sign-in");
@@ -104,14 +106,16 @@ onSubmit("form.sign-in", async form => {
 // ── signing ──
 
 const HELD = 5000;
-let shown = ""; // the request's message that people have seen; one that comes during a touch waits
-const rows = all(".targets li"); // of several requests; they stay those that the person has read
+// The request's status message that was shown last. A new one is not shown while the form is being submitted.
+let shown = "";
+// The rows of a page with several requests. No row is added later, so the reviewer signs only what they have read.
+const rows = all(".targets li");
 const whole = one(".exact")?.textContent;
 const box = row => row.querySelector("[type=checkbox]");
 const takes = (row, verdict) => row.dataset[verdict === "Reject" ? "open" : "waits"] !== "false";
 const chosen = verdict => rows.filter(row => box(row).checked && takes(row, verdict));
 
-// The list without the requests that the person has left out (signatures/statement_list.py).
+// Returns the list to sign, with only the requests in these rows (signatures/statement_list.py).
 function listOf(some) {
   const names = new Set(some.map(row => row.dataset.name));
   const [first, ...lines] = whole.trimEnd().split("\n");
@@ -135,7 +139,9 @@ function checkNames(places) {
   }
 }
 
-// Whether the approval stands. People who have read "Approved" and leave mean it, and a hidden page may never run again.
+// Offers Undo for HELD milliseconds, and returns whether the approval should be sent.
+// If the reviewer leaves or hides the page, it returns true at once: they have read "Approved",
+// and the browser may never run a hidden page's script again.
 async function stands() {
   const undo = one(".undo");
   const over = new AbortController();
@@ -159,31 +165,31 @@ onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   const as_list = rows.length > 0;
   if (as_list && !some.length) throw new Told("Select at least one request.");
   if (verdict === "Approve") checkNames(as_list ? some : [form]);
-  const challenge = decode(dataset.challenge); // it ends with the digest of the text
+  const challenge = decode(dataset.challenge); // The challenge ends with the SHA-512 digest of the text to sign.
   if (as_list) challenge.set(new Uint8Array(await crypto.subtle.digest("SHA-512", new TextEncoder().encode(listOf(some)))), challenge.length - 64);
   const names = as_list ? some.map(row => row.dataset.name) : [form.dataset.names];
   const signed = { names, as_list, verdict, comment: form.comment.value };
   const boxes = one("fieldset") ?? {};
-  boxes.disabled = true; // a change would no longer count
+  boxes.disabled = true; // Changing the selection now would not change what is signed.
   try {
     const answer = await touch(challenge);
     if (verdict === "Approve" && !(await stands())) return "Undone. Nothing was sent.";
     show("Recording your review…");
     const told = await post("/sign", { ...signed, ...answer });
-    if (form.comment) form.comment.value = ""; // it would be sent again with a rejection
+    if (form.comment) form.comment.value = ""; // Otherwise a later rejection would send it again.
     await follow(form);
-    shown = form.dataset.message; // the answer says it
+    shown = form.dataset.message; // The server's answer already reports this status.
     return told;
   } finally {
     boxes.disabled = false;
   }
 });
 
-// Shows what has happened to the requests. What people have typed stays.
+// Updates the page with the current state of the requests, and keeps what the reviewer has typed.
 async function follow(form) {
   const names = form.dataset.names.split(" ");
   const states = {};
-  for (let start = 0; start < names.length; start += 25) { // proxies refuse long addresses
+  for (let start = 0; start < names.length; start += 25) { // Proxies reject long URLs.
     Object.assign(states, await read(`/states?${new URLSearchParams(names.slice(start, start + 25).map(name => ["name", name]))}`));
   }
   for (const row of rows) {
@@ -225,7 +231,7 @@ async function keepFollowing(form) {
     });
     count();
   }
-  setInterval(() => (form.dataset.version = ""), 60_000); // "just now" and the time left grow old
+  setInterval(() => (form.dataset.version = ""), 60_000); // Forces a refresh, because "just now" and the time left become outdated.
   for (;;) {
     if (form.dataset.message !== shown && !form.classList.contains("busy")) show((shown = form.dataset.message));
     await pause(1000);
@@ -236,7 +242,8 @@ if (one("form.sign")) keepFollowing(one("form.sign"));
 
 // ── the first passkey ──
 
-// The passkey that was made here, and that does not count yet. Some browsers, and some companies, forbid storage.
+// The passkey that was created in this browser and is not registered yet.
+// This variable is the fallback for localStorage, which some browsers and company policies block.
 let made = null;
 function remembered(fresh) {
   if (fresh !== undefined) made = fresh;
@@ -266,7 +273,8 @@ one(".another")?.addEventListener("click", () => {
   location.reload();
 });
 
-// The public key's point. Some password managers hand it over only within the attestation: x and y of a COSE key (RFC 9053).
+// Returns the public key's elliptic curve point.
+// Some password managers provide it only inside the attestation, as the x and y of a COSE key (RFC 9053).
 function pointOf(response) {
   const key = new Uint8Array(response.getPublicKey?.() ?? []);
   if (key.length === 91) return key.slice(-65);
@@ -296,7 +304,7 @@ onSubmit("form.register", async (form, _) => {
   return "Your passkey is ready.";
 });
 
-// A string of the SSH wire format: its length, then itself.
+// Encodes a string in the SSH wire format: four bytes for its length, and then its bytes.
 function field(value) {
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
   return [0, 0, 0, bytes.length, ...bytes];
@@ -305,7 +313,7 @@ function field(value) {
 one(".copy")?.addEventListener("click", async ({ target }) => {
   const line = one(".made pre");
   getSelection().selectAllChildren(line);
-  const copied = navigator.clipboard.writeText(line.textContent); // some browsers, and some companies, forbid it
+  const copied = navigator.clipboard.writeText(line.textContent); // Some browsers and company policies block the clipboard.
   target.textContent = await copied.then(() => "Copied", () => "Selected. Copy it manually");
 });
 
@@ -318,13 +326,13 @@ if (live) {
   setInterval(async () => {
     if (document.hidden) return;
     const page = await current();
-    if (page?.querySelector("form.sign-in")) location.reload(); // the passkey has ended
+    if (page?.querySelector("form.sign-in")) location.reload(); // The session has ended, so show the sign-in form.
     const fresh = page?.querySelector("[data-live]");
     if (!fresh || fresh.innerHTML === live.innerHTML) return;
     const focused = live.contains(document.activeElement) && document.activeElement;
     live.replaceChildren(...fresh.childNodes);
     const same = focused && [...live.querySelectorAll("a")].find(each => each.getAttribute("href") === focused.getAttribute("href"));
     if (focused) (same ?? live.parentElement).focus({ preventScroll: true });
-    if (document.title !== page.title) document.title = live.previousElementSibling.textContent = page.title; // it is read out
+    if (document.title !== page.title) document.title = live.previousElementSibling.textContent = page.title; // Screen readers announce this element.
   }, 5000);
 }
