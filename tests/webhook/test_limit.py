@@ -392,6 +392,17 @@ def test_setting_the_clock_back_does_not_bypass_the_pending_request_limit(story,
     )
 
 
+def test_uncached_requests_count_also_if_they_were_opened_after_this_decision_began(story, small):
+    """A concurrent request can overtake one that waits for the API server."""
+    for name in ("one", "two", "three", "slow"):
+        story.add_namespace(name)
+    small.state.freeze()
+    for name in ("one", "two", "three"):
+        assert story.delete(name, at=small).reason is Reason.PENDING
+    small.clock.skew = -timedelta(seconds=1)
+    assert story.delete("slow", at=small).reason is Reason.LIMITED
+
+
 def test_clock_set_back_does_not_make_deleted_requests_count_towards_the_pending_limit(
     story, small
 ):

@@ -202,13 +202,13 @@ class ChangeRequestOpener:
     def _prune_recent_requests(self, facts: DecisionFacts) -> None:
         """Stop tracking change requests that are now in the cache, or are too old.
 
-        Also drop those with a time in the future, which means that the clock was set back.
+        A concurrent request can be a little later than `facts.now`. One that is much later means
+        that the clock was set back, and is dropped too.
         """
         self._recent = {
             key: (at, request)
             for key, (at, request) in self._recent.items()
-            if timedelta() <= facts.now - at <= self._remember
-            and not _is_round_cached(key, facts.snapshot)
+            if abs(facts.now - at) <= self._remember and not _is_round_cached(key, facts.snapshot)
         }
 
 
