@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
-from countersign.api.protected_kinds import get_losses_known_without_counting
+from countersign.api.protected_kinds import get_fixed_losses
 from countersign.api.types import Losses, Target
 from countersign.decision.classify import (
     ApprovalCreation,
@@ -420,4 +420,4 @@ def test_creation_with_generate_name_is_flagged(name, metadata, generated):
 )
 def test_data_lost_by_deleting_some_kinds_is_known_without_querying_the_cluster(kind, expected):
     resource, _, group = kind.partition(".")
-    assert get_losses_known_without_counting(Target(group, "v1", resource, "x")) == expected
+    assert get_fixed_losses(Target(group, "v1", resource, "x")) == expected

@@ -95,7 +95,6 @@ def test_human_can_confirm_their_own_change_with_a_hardware_key():
     who = here.directory.identify_user(DAVE)
     facts = DecisionFacts(
         who,
-        DAVE,
         deletion,
         here,
         NOW + 2 * MINUTE,

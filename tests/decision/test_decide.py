@@ -72,7 +72,6 @@ def build_facts(change=NAMESPACE, *objects, **fields):
     held = fields.pop("applicable", ApplicableEnvironments(tuple(world.environments.values()), ()))
     plain = DecisionFacts(
         who=AGENT,
-        user=build_user_info(KIRO),
         change=change,
         snapshot=world,
         now=LATER,
@@ -182,7 +181,7 @@ NOTHING = {"losses": {REQUEST.target: Losses(0, 5, creators=frozenset())}}
         (build_losses_field(None, None), False),
         ({"created": NOW - HOUR}, False),
         ({"created": None}, False),
-        ({"user": build_user_info("system:serviceaccount:agents:rogue")}, False),
+        ({"who": replace(AGENT, username="system:serviceaccount:agents:rogue")}, False),
         ({"change": NAMESPACE}, False),
         ({"applicable": ApplicableEnvironments((FRESH, build_environment("strict")), ())}, False),
         (
@@ -461,19 +460,11 @@ def test_shared_admin_account_needs_an_extra_approval_even_via_its_agent():
     agent, human = Agent("admin", ("kiro",), ("alice",), "admin"), Human("admin", "")
     world = (request, build_approval(request))
     assert (
-        assert_allowed(
-            decide_admission(
-                build_facts(NAMESPACE, *world, who=agent, user=build_user_info("admin"))
-            )
-        )
+        assert_allowed(decide_admission(build_facts(NAMESPACE, *world, who=agent)))
         is Reason.APPROVED
     )
     assert (
-        assert_denied(
-            decide_admission(
-                build_facts(NAMESPACE, *world, who=human, user=build_user_info("admin"))
-            )
-        ).reason
+        assert_denied(decide_admission(build_facts(NAMESPACE, *world, who=human))).reason
         is Reason.PENDING
     )
 

@@ -9,6 +9,7 @@ import pytest
 
 from countersign.api.types import Change, Losses, Target
 from countersign.decision.classify import Deletion
+from countersign.decision.identify import Agent
 from countersign.decision.own_work import OwnWorkCheck, get_creator
 from tests.support.objects import HOUR, KIRO, NOW, build_environment, build_snapshot
 
@@ -25,8 +26,8 @@ MINE, NOBODY_LOOKED = frozenset({KIRO}), None
 
 
 def counts_as_own_work(deletion, losses=None, *, at=FRESH, created=NOW, by=KIRO, now=NOW):
-    names = frozenset(filter(None, [by]))
-    return OwnWorkCheck(deletion, created, names, now, losses, build_snapshot()).passes_in(at)
+    who = Agent(by, ("kiro",), (), by)
+    return OwnWorkCheck(deletion, created, who, now, losses, build_snapshot()).passes_in(at)
 
 
 @pytest.mark.parametrize("deletion", [NAMESPACE, DEPLOYMENT, CLAIM])

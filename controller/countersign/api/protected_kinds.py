@@ -11,7 +11,7 @@ from typing import Final
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import GROUP
-from countersign.api.types import UNKNOWN_LOSSES, GroupResource, Losses, Target
+from countersign.api.types import UNCOUNTABLE_LOSSES, GroupResource, Losses, Target
 
 NAMESPACES: Final = GroupResource("", "namespaces")
 PVCS: Final = GroupResource("", "persistentvolumeclaims")
@@ -39,7 +39,7 @@ class ProtectedKind:
     Never change it, since webhook replicas find change requests by name.
     """
     namespaced: bool = False
-    losses: Losses | None = UNKNOWN_LOSSES
+    losses: Losses | None = UNCOUNTABLE_LOSSES
     """The losses of every deletion of this kind. None if they must be counted for each object."""
     namespace_field_path: tuple[str, ...] = ()
     """For a cluster-scoped kind, the path of the field that names the object's namespace.
@@ -49,9 +49,8 @@ class ProtectedKind:
     runs: bool = False
     """Whether the object runs or exposes a workload, and so can be recreated.
 
-    Environments that only protect data do not protect it. Machines never need approval for it,
-    since controllers replace such objects all the time. Agents may set owners on new objects, and
-    remove finalizers.
+    Unless it owns data, or an environment lists its kind, it is protected less: not from machines,
+    which replace such objects all the time, and not in environments that protect only data.
     """
 
 
@@ -135,7 +134,7 @@ SHARED_INFRASTRUCTURE_KINDS: Final = frozenset(
 )
 """Nodes and classes such as StorageClass, on which workloads of every environment may depend.
 
-Only agents need approval to delete them.
+Only agents need approval to delete them, unless an environment lists their kind.
 """
 
 CREATOR_TRACKED_KINDS: Final = frozenset(
@@ -159,7 +158,12 @@ def get_affected_namespace(target: Target) -> str:
     return target.namespace
 
 
-def get_losses_known_without_counting(target: Target) -> Losses | None:
-    """The losses of a deletion that are known without counting; None when they must be counted."""
+def get_fixed_losses(target: Target) -> Losses | None:
+    """The losses that every deletion of this kind has; None if `must_count_losses`."""
     row = KINDS.get(target.kind)
     return row.losses if row else None
+
+
+def must_count_losses(target: Target) -> bool:
+    """Whether a deletion's losses depend on the object, as for a namespace or an owner of PVCs."""
+    return get_fixed_losses(target) is None

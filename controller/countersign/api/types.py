@@ -372,8 +372,8 @@ class Losses:
         return (self.load_balancers or 0) > approved.load_balancers
 
 
-UNKNOWN_LOSSES: Final = Losses()
-"""The losses of a change for which nothing can be counted."""
+UNCOUNTABLE_LOSSES: Final = Losses()
+"""The losses of a change for which Countersign has nothing to count, such as deleting a CRD."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -118,7 +118,7 @@ class ApiLiveReader(ApiTargetReader):
             for target in query.losses:
                 extra_kinds = get_extra_protected_kinds(cached, target)
                 losses[target] = start(
-                    self._compute_losses(
+                    self.compute_losses(
                         target, timeout, with_creators=query.with_creators, extra_kinds=extra_kinds
                     )
                 )
@@ -127,7 +127,7 @@ class ApiLiveReader(ApiTargetReader):
                 all_requests = start(self._list_all_requests(timeout))
             unretained = None
             if query.volumes_of:
-                unretained = start(self._find_unretained_volumes(query.volumes_of, timeout))
+                unretained = start(self.find_unretained_volumes(query.volumes_of, timeout))
             earlier = [
                 start(self._list_earlier_deletions(each, timeout)) for each in query.recreated
             ]

@@ -31,7 +31,8 @@ from countersign.api.protected_kinds import (
     PVCS,
     SERVICES,
     get_affected_namespace,
-    get_losses_known_without_counting,
+    get_fixed_losses,
+    must_count_losses,
 )
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import GroupResource, Losses, Mode, OwnedWorkload, Target
@@ -88,7 +89,7 @@ def _raise_for_third_party_kind(error: ApiError) -> NoReturn:
 
 
 class ApiTargetReader:
-    """The part of the live read that needs no cache."""
+    """The part of the live read that needs no cache. `ApiLiveReader` (live_read.py) extends it."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -116,7 +117,7 @@ class ApiTargetReader:
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         """Raises CannotDecideError."""
-        return await self._compute_losses(target, timeout, allow_stale=True)
+        return await self.compute_losses(target, timeout, allow_stale=True)
 
     async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
         """The label values by which Argo CD may track objects. Raises CannotDecideError.
@@ -170,7 +171,7 @@ class ApiTargetReader:
         consumers = [each for of_kind in by_kind for each in of_kind]
         return find_flux_objects_deploying_source(source, consumers)
 
-    async def _compute_losses(
+    async def compute_losses(
         self,
         target: Target,
         timeout: float,
@@ -184,13 +185,13 @@ class ApiTargetReader:
         With `allow_stale`, the API server may count from its own cache. `extra_kinds` is the result
         of `get_extra_protected_kinds`.
         """
-        known = get_losses_known_without_counting(target)
-        if known is not None and not with_creators:
-            return known
+        fixed = get_fixed_losses(target)
+        if fixed is not None and not with_creators:
+            return fixed
         try:
             async with asyncio.timeout(timeout):
-                if known is not None:
-                    losses = known
+                if fixed is not None:
+                    losses = fixed
                 elif target.kind == NAMESPACES:
                     losses = await self._count_in_namespace(target.name, timeout, allow_stale)
                 else:
@@ -408,13 +409,13 @@ class ApiTargetReader:
     async def _read_volume(self, name: str, timeout: float) -> JsonObject | None:
         return await self.read_target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
 
-    async def _find_unretained_volumes(self, target: Target, timeout: float) -> tuple[str, ...]:
-        """Some of the volumes that would be deleted with the target; empty only if there are none.
+    async def find_unretained_volumes(self, target: Target, timeout: float) -> tuple[str, ...]:
+        """Some of the volumes that this deletion must wait for; empty once all are retained.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        if target.kind != PVCS and get_losses_known_without_counting(target) is not None:
-            return ()  # Deleting this target deletes no PVCs
+        if target.kind != PVCS and not must_count_losses(target):
+            return ()  # Countersign retains no volumes for this kind, such as a CRD.
         pvcs = await self._list_lost_pvcs(target, timeout)
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
         # the PVC's UID.

@@ -91,7 +91,7 @@ def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
     creator = get_creator_of_target(deletion)
     if not creator:
         return ""
-    own = list_creator_names(facts.who, facts.user.username)
+    own = list_creator_names(facts.who)
     if creator not in own:
         return f"It was created by {creator.removeprefix(PERSON_PREFIX)}."
     losses = facts.losses.get(deletion.target)

@@ -182,7 +182,7 @@ def _find_barred(request: ChangeRequest, snapshot: Snapshot, who: Actor | None) 
 
 
 def _find_aliases(barred: frozenset[str], first_requester: str, snapshot: Snapshot) -> set[str]:
-    """All names of the Reviewers that belong to these people.
+    """All usernames of these people, as their Reviewers list them.
 
     One person may have several usernames, and two Reviewers. `barred` has usernames and the names
     of Reviewers, since a sponsor can be given as either.

@@ -41,20 +41,25 @@ class UnrecognizedRequest:
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """A request that deletes an object, or is treated like its deletion."""
+    """A request that deletes an object, or an update that needs the same approval.
+
+    Such an update makes a controller or another tool delete the object, scales it to zero, or
+    releases the address of its load balancer.
+    """
 
     target: Target
     digests: Change
-    """What an approval must cover of the target, and the lines that describe it."""
+    """What an approval must cover of the target. It becomes the ChangeRequest's `spec.change`."""
     labels: Mapping[str, str]
     """Those of the old object, like `annotations`."""
     annotations: Mapping[str, str]
     protecting_namespace: str
     """The namespace whose environments apply. For a PersistentVolume, that of its PVC."""
     scale_to_zero: Change | None = None
-    """If the request only scales to zero: the digests of that act (decision/scale_to_zero.py).
+    """If the request only scales to zero: the digests of that act, which replace `digests`.
 
-    The same environments apply as to a deletion, but this approval does not cover one.
+    `bind_workload_deletion` sets it after the classification (decision/scale_to_zero.py). The same
+    environments apply as to a deletion, but an approval of this act does not cover one.
     """
 
     @property
@@ -163,15 +168,15 @@ def classify_request(request: Request) -> Classified:
 
     All kinds of objects have the same class for deletions: decision/coverage.py tells them apart.
 
-    An update that has no class of its own counts as a deletion. The API server sends us only those
-    that scale an object to zero, or after which a controller deletes it (policies/webhooks/).
+    This relies on the API server's match conditions (policies/webhooks/), which send us no ordinary
+    updates. So an update that has no class of its own counts as a `Deletion`.
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
         return PodExec(_build_target(request))
     if _can_scale_down_stateful_set(request):
         return _classify_stateful_set_scale_down(request)
     if request.kind in SCALABLE_KINDS and request.subresource == "scale":
-        return ScaleToZero(_build_target(request))
+        return ScaleToZero(_build_target(request))  # The match conditions have checked the count.
     if request.subresource and not _is_deleting_subresource(request):
         return UnrecognizedRequest(
             f"Countersign has no rule for {request.kind}/{request.subresource}, so it should not have received this request. Ask your platform team to check its webhook configuration."

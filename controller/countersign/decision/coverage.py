@@ -62,10 +62,8 @@ def find_environments_for_deletion(
     if isinstance(who, Human) and _is_undo_data(deletion):
         return _find_environments_for_undo_data(deletion, snapshot)
 
-    # Every environment protects data. Each one chooses which other kinds it protects. If counting
-    # gave no number of volumes, that counts as data. If nothing was counted yet, the live read
-    # counts before any allow.
-    destroys_data = kind in DATA_KINDS or (losses is not None and losses.volumes != 0)
+    # Every environment protects data. Each one chooses which other kinds it protects.
+    destroys_data = kind in DATA_KINDS or _may_destroy_volumes(losses)
     kinds = {kind}  # of the target, and of the workloads that are deleted with it
     if losses is not None:
         kinds.update(each.kind for each in losses.workloads)
@@ -94,6 +92,14 @@ def find_environments_for_deletion(
         if protects_kind(environment) or any(covers):
             found.append(environment)
     return _add_default_environment(tuple(found), snapshot)
+
+
+def _may_destroy_volumes(losses: Losses | None) -> bool:
+    if losses is None:
+        return False  # This is provisional: the live read counts before anything is allowed.
+    if losses.volumes is None:
+        return True  # Counting has given no number, so assume that there is data.
+    return losses.volumes > 0
 
 
 def _is_undo_data(deletion: Deletion) -> bool:

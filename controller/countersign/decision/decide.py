@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final, assert_never
 
-from countersign.api.protected_kinds import get_losses_known_without_counting
+from countersign.api.protected_kinds import get_fixed_losses
 from countersign.api.types import (
     Change,
     ChangeRequest,
@@ -36,7 +36,7 @@ from countersign.decision.coverage import (
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
 from countersign.decision.identify import Actor, Agent, Human, Machine
-from countersign.decision.own_work import OwnWorkCheck, list_creator_names
+from countersign.decision.own_work import OwnWorkCheck
 from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.response import Reason
@@ -68,7 +68,6 @@ class DecisionFacts:
     """The inputs of a decision."""
 
     who: Actor
-    user: UserInfo
     change: ProtectedChange
     snapshot: Snapshot
     now: datetime
@@ -124,19 +123,14 @@ class DecisionFacts:
 
 @dataclass(frozen=True, slots=True)
 class _Round:
-    """The latest change request for an act, and its state now."""
+    """The latest change request for an act, and its state in the environments that apply now."""
 
     request: ChangeRequest
     state: RequestState
 
-    def is_approved_for(self, environments: Environments) -> bool:
-        if self.state.phase is not RequestPhase.USABLE:
-            return False
-        tally = self.state.tally
-        if tally.confirmation is not None:  # It counts only if every environment accepts it.
-            return True
-        satisfied = {each.environment for each in tally.environments if each.has_enough_approvals}
-        return all(each.meta.name in satisfied for each in environments)
+    @property
+    def is_approved(self) -> bool:
+        return self.state.phase is RequestPhase.USABLE
 
     @property
     def reason(self) -> Reason:
@@ -188,7 +182,7 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
     # Rule 5: approvals
     enforcing = _select_enforcing(remaining)
     current = _evaluate_current_round(facts, enforcing)
-    if current and current.is_approved_for(enforcing):
+    if current and current.is_approved:
         return AllowVerdict(current.reason, enforcing, current.request, current.state)
     if covering := _find_covering_approval(facts.workload_deletion, facts, enforcing):
         return AllowVerdict(covering.reason, enforcing, covering.request, covering.state)
@@ -213,7 +207,7 @@ def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> boo
     check = OwnWorkCheck(
         deletion=facts.change,
         created=facts.created,
-        creator_names=list_creator_names(facts.who, facts.user.username),
+        who=facts.who,
         now=facts.now,
         losses=facts.losses.get(facts.change.target),
         snapshot=facts.snapshot,
@@ -238,7 +232,7 @@ def _find_covering_approval(
     if request is None:
         return None
     covering = _evaluate_round(request, facts, environments, facts.losses.get(request.target))
-    if covering.is_approved_for(environments):
+    if covering.is_approved:
         return covering
     return None
 
@@ -261,8 +255,7 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
     request = current.request
     state = current.state
     match state.phase:
-        # A usable request gets here only if it does not satisfy all of these environments.
-        case RequestPhase.PENDING | RequestPhase.USABLE:
+        case RequestPhase.PENDING | RequestPhase.USABLE:  # Rule 5 has allowed a usable one.
             return AwaitingApproval(environments, change_request=request, state=state)
         case RequestPhase.ENDED:
             return NeedsChangeRequest(environments, request, state)
@@ -341,9 +334,9 @@ def get_permanent_losses(facts: DecisionFacts) -> Losses | None:
     """What the change would destroy permanently. None if that has not been counted yet."""
     if not isinstance(facts.change, Deletion) or facts.is_scale_to_zero:
         return Losses(volumes=0, load_balancers=0)
-    known = get_losses_known_without_counting(facts.change.target)
-    if known is not None:
-        return known
+    fixed = get_fixed_losses(facts.change.target)
+    if fixed is not None:
+        return fixed
     return facts.losses.get(facts.change.target)
 
 

@@ -1,17 +1,17 @@
 """Builds denial messages: facts for agents, next steps for humans, and machine-readable causes.
 
-Each message follows these rules:
+These are the rules for writing them:
 
-- Its first line and its last line each make sense alone, because agents read `2>&1 | head -1` and
-  `| tail -1`.
-- A warning repeats the main point, because `helm uninstall` shows nothing else. While the request
-  of an agent or a machine is pending, only objects managed by Helm get that warning.
-- It covers only its own request, because we do not know what happened to other requests of the
-  same command.
-- For agents, it contains no command that approves, and suggests only changes that destroy nothing.
-  An eager agent runs every command that it reads.
-- For people, it first tells agents to stop, because an agent may use a person's credentials.
-- It never quotes a reviewer's comment.
+- Make the first line and the last line each understandable alone, because agents read
+  `2>&1 | head -1` and `| tail -1`.
+- Repeat the main point in a warning, because `helm uninstall` shows nothing else.
+- Speak only of this request, because we do not know what happened to other requests of the same
+  command.
+- Show agents no command that approves, and suggest only changes that destroy nothing. An eager
+  agent runs every command that it reads.
+- Before telling a person how to get a change approved, tell agents to stop. An agent may use a
+  person's credentials.
+- Never quote a reviewer's comment.
 """
 
 from collections.abc import Mapping, Sequence
@@ -135,6 +135,7 @@ class _PendingDenial:
             f"{self._opening} {report} {self.context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
             " ".join(each for each in details if each),
         )
+        # The API server truncates long warnings, so this one does not repeat the name.
         gist = f"countersign: {self._opening} {report} {_format_wait_instruction('NAME')}"
         return self._warn_only_for_helm(answer, gist)
 

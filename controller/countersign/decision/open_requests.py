@@ -40,7 +40,8 @@ def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: S
     if target.namespace and target.namespace not in snapshot.namespaces:
         return f"the namespace {target.namespace} was deleted"
     if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
-        # Changing a Reviewer, or an environment during a lockdown, needs approval whoever asks
+        # Registering a reviewer and lifting a lockdown can need approval from any requester, so
+        # the check below would be wrong for them.
         return ""
     who = identify_requester(request, snapshot)
     user = UserInfo(who.username)

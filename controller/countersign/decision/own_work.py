@@ -64,17 +64,17 @@ def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
     return not f"{render_created_as(target)}/".startswith(f"{original}/")
 
 
-def list_creator_names(who: Actor, username: str) -> frozenset[str]:
+def list_creator_names(who: Actor) -> frozenset[str]:
     """The values of the creator annotation that stand for this requester.
 
     A person and their agent may share a username, but not their own work. So on most kinds, a
     person's name is recorded with `PERSON_PREFIX`.
     """
-    if not username:
+    if not who.username:
         return frozenset()
     if isinstance(who, Human):
-        return frozenset({username, PERSON_PREFIX + username})
-    return frozenset({username})
+        return frozenset({who.username, PERSON_PREFIX + who.username})
+    return frozenset({who.username})
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,12 +84,15 @@ class OwnWorkCheck:
     deletion: Deletion
     created: datetime | None
     """The target's creationTimestamp."""
-    creator_names: frozenset[str]
-    """The requester's names, from `list_creator_names`."""
+    who: Actor
     now: datetime
     losses: Losses | None
     """None if they are not counted yet. The result is then provisional, until a live read."""
     snapshot: Snapshot
+
+    @property
+    def creator_names(self) -> frozenset[str]:
+        return list_creator_names(self.who)
 
     def passes_in(self, environment: ProtectedEnvironment) -> bool:
         """Whether the requester recently created the target and all that is deleted with it."""
@@ -121,15 +124,17 @@ class OwnWorkCheck:
         return creator in self.creator_names
 
     def _replaces_deleted_object(self) -> bool:
-        """Whether a namespace, or a person's object, replaces one that was deleted with approval.
+        """Whether the target is not own work because it replaces an object deleted with approval.
 
-        `undo` recreates other people's objects under the name of the user who runs it. That user
-        must not count as their creator, who could delete them without approval.
+        That holds in two cases:
+
+        - It is a namespace. Otherwise "delete and recreate" would leave production unprotected.
+        - The requester is a person. `undo` recreates other people's objects under the name of the
+          person who runs it. What an agent recreates really is its own work.
         """
-        is_person = any(name.startswith(PERSON_PREFIX) for name in self.creator_names)
-        if not is_person and self.deletion.kind != NAMESPACES:
-            return False
-        return _is_recreated_after_approved_deletion(self.deletion.target, self.snapshot)
+        if self.deletion.kind == NAMESPACES or isinstance(self.who, Human):
+            return _is_recreated_after_approved_deletion(self.deletion.target, self.snapshot)
+        return False
 
     def _are_losses_own(self, losses: Losses, environment: ProtectedEnvironment) -> bool:
         """Where only data is protected, no volume is own work, and workloads do not matter."""
@@ -168,11 +173,7 @@ def _can_kind_be_own_work(kind: GroupResource, environment: ProtectedEnvironment
 
 
 def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) -> bool:
-    """Whether the target or its namespace replaces one whose deletion was approved or confirmed.
-
-    Without this check, production would be unprotected after an approved "delete and recreate", for
-    as long as `ownWork` lasts.
-    """
+    """Whether the target or its namespace replaces one whose deletion was approved or confirmed."""
     namespace = snapshot.namespaces.get(target.namespace)
     # The UIDs that the target and its namespace have now, by resource, namespace and name
     present = {

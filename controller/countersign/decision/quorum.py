@@ -289,7 +289,9 @@ def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | 
         if isinstance(who, Agent):
             username = who.username
             sponsors = who.sponsors
-        if username not in sponsors:  # The agent has a username of its own.
+        # An agent that uses a person's username has that username among its sponsors, as with
+        # `sponsorFrom: Username`. Any other agent has a username of its own.
+        if username not in sponsors:
             return False
     return not any(username in each.usernames for each in snapshot.reviewers.values())
 

@@ -2,9 +2,15 @@
 
 Scaling to zero is approved as its own act (docs/reference/decision-rules.md, Scaling to zero).
 
-A deletion's digest covers the whole spec, and its format can never change. So the change request
-records the replica count, which is substituted back before digests are compared. The recorded count
-is not signed, and need not be: with a wrong count, the signed digest does not match.
+A deletion's digest covers the whole spec, and its format can never change. But an autoscaler may
+change the replica count while the request waits. Say that an agent asks to delete a Deployment with
+3 replicas, and retries when it has 5:
+
+1. The change request has recorded the count 3.
+2. `matches_live_target` computes the digest of the live Deployment as if it had 3 replicas.
+3. If that is the request's digest, `bind_workload_deletion` uses it, so the retry is the same act.
+
+The recorded count is not signed, and need not be: with a wrong count, the digests do not match.
 """
 
 from dataclasses import replace
@@ -48,7 +54,7 @@ def bind_workload_deletion(
             and earlier.target.uid == deletion.target.uid
             and matches_live_target(earlier, live)
         ):
-            digests = replace(earlier.change, lines=())
+            digests = Change(earlier.change.old, replicas=earlier.change.replicas)
             break
     scale_to_zero = None
     if is_only_scale_to_zero(request):

@@ -57,8 +57,8 @@ class EnvironmentIndex:
 class Snapshot:
     """The cluster's objects by name.
 
-    Read a snapshot before the next await, because the cache may change then. An object that is
-    missing here does not exist: snapshots come only from synced caches.
+    Read a snapshot before the next await, because the cache may change then. The cache may lag a
+    little behind the API server, so only a live read proves that an object does not exist.
     """
 
     cluster: Cluster

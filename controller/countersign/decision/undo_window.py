@@ -68,10 +68,11 @@ def get_own_work_period(environments: Iterable[ProtectedEnvironment]) -> timedel
 
 
 def get_own_work_retention(environments: Iterable[ProtectedEnvironment]) -> timedelta:
-    """How long a volume is retained after `get_own_work_period` has passed.
+    """How long a volume that is own work can at least be restored; zero if it is not retained.
 
-    It is at most `ownWork`, even if `keepDeleted` is longer, because the disks of preview
-    environments cost money.
+    The operator retains such a volume in advance, from its creation until `get_own_work_period` and
+    then this time have passed. This time is at most `ownWork`, even if `keepDeleted` is longer,
+    because the disks of preview environments cost money.
     """
     periods = (
         min(_get_own_work_period_of_volumes(each), each.keep_deleted) for each in environments

@@ -145,5 +145,5 @@ def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]
 
 
 def _to_printable_json(value: object) -> str:
-    """`json.dumps` escapes every character that is not printable ASCII, except DEL."""
-    return json.dumps(value).replace("\x7f", "\\u007f")
+    """`json.dumps` escapes every character that is not printable ASCII."""
+    return json.dumps(value)

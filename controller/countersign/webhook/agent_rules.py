@@ -123,8 +123,8 @@ class AgentRuleEvaluator:
 
         if agent := identify_agent_from_user(request.user, snapshot):
             return await self._evaluate_for_agent(rules, request, agent, snapshot, timeout)
-        # Only the rules about cloud accounts apply to people. None applies to machines, since they
-        # only continue work that has already been admitted.
+        # Only the rules about cloud accounts apply to people. No rule applies to machines, since
+        # they only continue work that has already been admitted.
         who = snapshot.directory.identify_user(request.user)
         cloud_rules = [rule for rule in rules if rule.cloud]
         if cloud_rules and isinstance(who, Human):

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
 from countersign.api.types import (
-    UNKNOWN_LOSSES,
+    UNCOUNTABLE_LOSSES,
     ChangeRequest,
     Losses,
     Meta,
@@ -149,7 +149,8 @@ class ChangeRequestOpener:
 
         Raises CannotDecideError.
         """
-        draft = draft_change_request(facts, verdict, UNKNOWN_LOSSES, self._ttl)
+        # The name depends only on the act and the round, so the losses do not matter here.
+        draft = draft_change_request(facts, verdict, UNCOUNTABLE_LOSSES, self._ttl)
         for name in list_request_names(draft):
             existing = await self._store.get(name, timeout=timeout)
             if existing is None or _is_same_round(existing, draft):
@@ -240,7 +241,7 @@ def draft_change_request(
     Its statement is rendered from all the other fields.
     """
     if facts.is_scale_to_zero:  # It deletes nothing, so its change request has no counts.
-        losses = UNKNOWN_LOSSES
+        losses = UNCOUNTABLE_LOSSES
     change = facts.act.change
     if not change.lines:
         change = replace(change, lines=format_owned_object_lines(losses.pvcs, losses.workloads))

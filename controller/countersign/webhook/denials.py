@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import assert_never
 
 from countersign.api.protected_kinds import KINDS, NAMESPACES
-from countersign.api.types import UNKNOWN_LOSSES, ChangeRequest, Losses
+from countersign.api.types import UNCOUNTABLE_LOSSES, ChangeRequest, Losses
 from countersign.decision import denial
 from countersign.decision.advice import build_advice
 from countersign.decision.classify import Deletion
@@ -114,8 +114,8 @@ async def _open_change_request(
     def deny(answer: AdmissionAnswer) -> AdmissionAnswer:
         return annotate_answer(request, facts.snapshot, verdict, answer)
 
-    # 1. Check the limits. None applies if this change request exists already, or if enough of the
-    # pending ones are for targets that are gone. The cache may show neither.
+    # 1. Check the limits. No limit applies if this change request exists already, or if enough of
+    # the pending ones are for targets that are gone. The cache may show neither.
     if limit := opener.find_reached_limit(facts, verdict):
         timeout = admission.compute_timeout(API_CALL_TIMEOUT)
         if existing := await opener.read_existing_request(facts, verdict, timeout=timeout):
@@ -177,7 +177,7 @@ async def count_losses(admission: Admission, facts: DecisionFacts) -> Losses:
     """What the change would delete, for a new change request. Raises CannotDecideError."""
     target = facts.change.target
     if not isinstance(facts.change, Deletion):
-        return UNKNOWN_LOSSES
+        return UNCOUNTABLE_LOSSES
     if target in facts.losses:
         return facts.losses[target]
     timeout = admission.compute_timeout(API_CALL_TIMEOUT)

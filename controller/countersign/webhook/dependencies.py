@@ -21,7 +21,7 @@ class DecisionMetrics(Protocol):
     def observe_decision(self, *, allowed: bool, reason: str, seconds: float) -> None: ...
 
     def count_decision_log_failure(self) -> None:
-        """Count a request that was denied because its decision could not be recorded."""
+        """Count a decision that could not be recorded."""
 
     def count_rule_denial(self, rule: str) -> None: ...
 
@@ -82,7 +82,7 @@ class WebhookDependencies:
     parsers: ResourceParsers
     rejections: RejectionNotes
     history: DeletionRecorder | None = None
-    """None in a build without the feature `undo`."""
+    """None if the history is turned off."""
 
     def record_decision(
         self, request: Request, answer: AdmissionAnswer, seconds: float

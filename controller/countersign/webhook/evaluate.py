@@ -212,7 +212,6 @@ class ChangeEvaluator:
         # 3. Decide.
         facts = DecisionFacts(
             who=who,
-            user=request.user,
             change=change,
             snapshot=snapshot,
             now=now,

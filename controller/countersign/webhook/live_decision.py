@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, get_losses_known_without_counting
+from countersign.api.protected_kinds import NAMESPACES, REVIEWERS, must_count_losses
 from countersign.api.types import Target
 from countersign.cache.views import LiveReadQuery
 from countersign.decision.classify import (
@@ -29,7 +29,7 @@ from countersign.signatures.statement import Act, compute_act_digest
 from countersign.webhook.admission import Admission
 from countersign.webhook.evaluate import ChangeEvaluator, Evaluation
 
-MAX_LIVE_READS: Final = 4
+_MAX_LIVE_READS: Final = 4
 
 CONTENDED: Final = "other requests are changing the same change request at this moment."
 
@@ -38,7 +38,7 @@ async def decide_live(
     admission: Admission, evaluator: ChangeEvaluator, change: ProtectedChange, query: LiveReadQuery
 ) -> Evaluation:
     """Read and decide, beginning with `query`. Raises CannotDecideError."""
-    for _ in range(MAX_LIVE_READS):
+    for _ in range(_MAX_LIVE_READS):
         live_read = await admission.read_live(query)
         now = admission.dependencies.clock.now()
         evaluation = evaluator.evaluate_change(
@@ -61,7 +61,8 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
     facts = evaluation.facts
     snapshot = facts.snapshot
     target = facts.change.target
-    # Break-glass is decided before own work, and every other allow may depend on own work.
+    # Own work is decided for each environment. So even an approved change relies on it, if it is
+    # the reason why one environment's approval is not required. Only break-glass never does.
     checks_own_work = (
         isinstance(evaluation.verdict, AllowVerdict)
         and evaluation.verdict.reason is not Reason.GLASS_BROKEN
@@ -69,8 +70,7 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
     )
     names = list(_list_round_names(facts.act, snapshot))
     losses = []
-    must_count = checks_own_work or get_losses_known_without_counting(target) is None
-    if must_count and isinstance(facts.change, Deletion):
+    if isinstance(facts.change, Deletion) and (checks_own_work or must_count_losses(target)):
         losses.append(target)
     if act := facts.workload_deletion:
         names += _list_round_names(act, snapshot)

@@ -1,7 +1,4 @@
-"""Prometheus metrics of the webhook.
-
-For speed, each decision only increments a labelled counter that is already cached.
-"""
+"""Prometheus metrics of the webhook."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -93,6 +90,7 @@ class PrometheusMetrics:
             ["code"],
             registry=self._registry,
         )
+        # The counters of `_decisions` by their labels, because `labels` is slow for every decision
         self._children: dict[tuple[bool, str], Counter] = {}
         for cause in ("unable", "error"):
             # create the counter at 0, so that Prometheus sees its first increase

@@ -1,12 +1,14 @@
-"""Takes one admission review from the request to the answer, in five steps:
+"""Takes one admission review from the request to the answer, in six steps:
 
 1. Identify the requester, and classify the request. A new Approval is verified and answered here
    (approvals.py), as is every request whose answer no approval could change.
 2. Decide from the cache.
 3. Before an allow, decide again from a live read (invariant 6).
-4. Build the answer. For a denial, open the change request. For an allow, copy to the history what
-   the write destroys.
-5. Record the decision (invariant 11).
+4. Build the answer. For a denial, open the change request. A deletion whose data must be retained
+   is allowed only once the history is ready for everything that is deleted with it (allows.py).
+5. Let the history copy the object of any allowed write, so that `undo` can restore it. If the write
+   needs a copy and gets none, it is denied after all.
+6. Record the decision (invariant 11).
 
 Every error becomes a denial (invariant 1). Only a revocation is allowed if we cannot decide on it
 (invariant 8).
@@ -15,8 +17,9 @@ Every error becomes a denial (invariant 1). Only a revocation is allowed if we c
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, get_losses_known_without_counting
+from countersign.api.protected_kinds import NAMESPACES, must_count_losses
 from countersign.api.types import ChangeRequest, Losses, Target
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
@@ -68,7 +71,6 @@ from countersign.webhook.evaluate import (
 )
 from countersign.webhook.live_decision import (
     CONTENDED,
-    MAX_LIVE_READS,
     build_live_query,
     decide_live,
 )
@@ -78,6 +80,9 @@ from countersign.webhook.scale_down import (
 )
 
 _log = logging.getLogger(__name__)
+
+_MAX_ATTEMPTS_TO_OPEN: Final = 4
+"""How often step 4 tries to open a change request, while other calls keep opening it first."""
 
 
 class AdmissionPipeline:
@@ -113,16 +118,14 @@ class AdmissionPipeline:
         """
         started = self._dependencies.clock.monotonic()
         admission = Admission(request, deadline, self._dependencies)
-        answer = await self._fail_closed(admission, rules=rules)  # Steps 1 to 4
-        return self._record(admission, answer, started)  # Step 5
+        answer = await self._fail_closed(admission, rules=rules)  # Steps 1 to 5
+        return self._record(admission, answer, started)  # Step 6
 
     async def _fail_closed(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
-        """Run steps 1 to 4, and turn every error into a denial, except for a revocation."""
-        history = self._dependencies.history
+        """Run steps 1 to 5, and turn every error into a denial, except for a revocation."""
         try:
-            answer = await self._decide(admission, rules=rules)
-            if answer.allowed and history is not None:
-                answer = await history.record_decided_write(admission.request, answer)
+            answer = await self._decide(admission, rules=rules)  # Steps 1 to 4
+            answer = await self._copy_to_history(admission.request, answer)  # Step 5
         except CannotDecideError as error:
             answer = denial.deny_on_internal_error(str(error))
         except CountersignError as error:
@@ -139,8 +142,8 @@ class AdmissionPipeline:
         protected = await self._classify_or_answer(admission, rules=rules)
         if isinstance(protected, AdmissionAnswer):
             return protected
-        if protected.request is not admission.request:  # It was for the subresource `scale`.
-            admission = replace(admission, request=protected.request)
+        # For the subresource `scale`, step 1 has put the whole workload into `old_object`.
+        admission = replace(admission, request=protected.request)
 
         # Step 2: decide from the cache
         evaluation = await self._decide_from_cache(admission, protected.change, protected.snapshot)
@@ -263,7 +266,7 @@ class AdmissionPipeline:
 
     async def _build_answer(self, admission: Admission, evaluation: Evaluation) -> AdmissionAnswer:
         """Step 4. Decides again if another webhook call has just opened the change request."""
-        for _ in range(MAX_LIVE_READS):
+        for _ in range(_MAX_ATTEMPTS_TO_OPEN):
             verdict = evaluation.verdict
             if isinstance(verdict, AllowVerdict):
                 return await answer_allow(admission, evaluation, verdict)
@@ -275,10 +278,17 @@ class AdmissionPipeline:
                     evaluation = await self._decide_again(admission, evaluation, already_open)
         raise CannotDecideError(CONTENDED)
 
+    async def _copy_to_history(self, request: Request, answer: AdmissionAnswer) -> AdmissionAnswer:
+        """Step 5."""
+        history = self._dependencies.history
+        if history is None or not answer.allowed:
+            return answer
+        return await history.record_decided_write(request, answer)
+
     def _record(
         self, admission: Admission, answer: AdmissionAnswer, started: float
     ) -> AdmissionAnswer:
-        """Step 5. If the decision log cannot be written, only a revocation is allowed."""
+        """Step 6. If the decision log cannot be written, only a revocation is allowed."""
         request = admission.request
         seconds = self._dependencies.clock.monotonic() - started
         if recorded := self._dependencies.record_decision(request, answer, seconds):
@@ -308,5 +318,5 @@ def _must_count_pvcs(evaluation: Evaluation) -> bool:
         isinstance(evaluation.verdict, NeedsChangeRequest)
         and isinstance(change, Deletion)
         and change.kind != NAMESPACES
-        and get_losses_known_without_counting(change.target) is None
+        and must_count_losses(change.target)
     )

@@ -22,12 +22,12 @@ from countersign.api.protected_kinds import (
     NAMESPACES,
     RUNNING_KINDS,
     SERVICES,
-    get_losses_known_without_counting,
+    get_fixed_losses,
 )
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, parse_volume
 from countersign.api.status_types import Loss, LossKind, LossList
-from countersign.api.types import UNKNOWN_LOSSES, ChangeRequest, ProtectFrom, Target
+from countersign.api.types import UNCOUNTABLE_LOSSES, ChangeRequest, ProtectFrom, Target
 from countersign.cache.views import LiveReader
 from countersign.decision.own_work import get_creator
 from countersign.decision.snapshot import Snapshot
@@ -129,9 +129,9 @@ class ImpactAnalyzer:
 
         The largest comes first, so that an agent cannot hide a volume behind many new PVCs.
         """
-        fixed = get_losses_known_without_counting(target)
+        fixed = get_fixed_losses(target)
         if fixed is not None:
-            if fixed == UNKNOWN_LOSSES:
+            if fixed == UNCOUNTABLE_LOSSES:
                 return LossList()
             live = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
             if live is None:

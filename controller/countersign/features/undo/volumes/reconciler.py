@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, PVCS, get_losses_known_without_counting
+from countersign.api.protected_kinds import NAMESPACES, PVCS, must_count_losses
 from countersign.api.retained_volumes import (
     RETAIN,
     ListedVolume,
@@ -290,7 +290,7 @@ class RetentionReconciler:
             return [each for each in bound if each.namespace == target.name]
         if target.kind == PVCS:
             return [each for each in bound if each.claim_uid == target.uid]
-        if get_losses_known_without_counting(target) is not None:
+        if not must_count_losses(target):
             return []
         now = self._clock.now()
         read_at, claims = self._owned.get(

@@ -19,7 +19,7 @@ from countersign.api.protected_kinds import (
     NAMESPACES,
     RUNNING_KINDS,
     SHARED_INFRASTRUCTURE_KINDS,
-    get_losses_known_without_counting,
+    must_count_losses,
 )
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
@@ -80,8 +80,7 @@ def describe_objects_saved_in_history(target: Target, *, secrets: bool) -> str:
         or target.group in UNSEEN_GROUPS
     )
     if is_lost or (
-        get_losses_known_without_counting(target) is not None
-        and target.kind not in SHARED_INFRASTRUCTURE_KINDS
+        not must_count_losses(target) and target.kind not in SHARED_INFRASTRUCTURE_KINDS
     ):
         return ""
     return "the object and what it owns" if has_cascading_deletions(target.kind) else "a copy of it"
@@ -94,7 +93,7 @@ async def describe_unrestorable_objects(
 
     Raises CountersignError.
     """
-    if get_losses_known_without_counting(target) is not None:
+    if not must_count_losses(target):
         return []
     if not history_enabled or not describe_objects_saved_in_history(target, secrets=secrets):
         return ["every object in it, with Secrets" if target.kind == NAMESPACES else "the object"]
