@@ -107,7 +107,7 @@ SETTING = ConfigResourceWrite(
 
 
 def test_agents_cannot_write_our_custom_resources_even_with_approval():
-    signed = build_change_request(operation="CREATE", target=SETTING.target, change=SETTING.change)
+    signed = build_change_request(operation="CREATE", target=SETTING.target, change=SETTING.digests)
     for held in (
         ApplicableEnvironments((), ()),
         ApplicableEnvironments((), (DEFAULT,)),
@@ -224,7 +224,7 @@ OTHERS = [
     ("another kind", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, resource="persistentvolumes"))}),
     ("another group", {"change": replace(NAMESPACE, target=replace(NAMESPACE.target, group="example.com"))}),
     ("another content", {"change": replace(NAMESPACE, digests=Change(old="sha256:other"))}),
-    ("another operation", {"change": NamespaceRelabel(NAMESPACE.target, NAMESPACE.change, {"a": "b"}, {})}),
+    ("another operation", {"change": NamespaceRelabel(NAMESPACE.target, NAMESPACE.digests, {"a": "b"}, {})}),
     ("too late", {"now": NOW + 2 * HOUR}),
     ("expired", {"now": REQUEST.expires_at}),
     ("more volumes to lose", build_losses_field(3, 1)),
@@ -280,7 +280,7 @@ def test_approval_from_before_an_upgrade_stays_valid_though_it_counted_no_load_b
         protecting_namespace="payments",
     )
     request = build_change_request(
-        target=service.target, change=service.change, losses=Losses(volumes=0)
+        target=service.target, change=service.digests, losses=Losses(volumes=0)
     )
     found = build_facts(
         service, request, build_approval(request), losses={service.target: Losses(0, 1)}
@@ -310,7 +310,7 @@ NOT_COVERED = [
     ("after a rejection", {"snapshot": build_snapshot(REQUEST, build_approval(REQUEST), build_approval(REQUEST, "carol", verdict=ReviewerVerdict.REJECT))}),
     ("more to lose in the namespace", build_losses_field(3, 1)),
     ("an environment more that nobody signed enough for", {"applicable": ApplicableEnvironments((DEFAULT, build_environment("strict", required=2)), ())}),
-    ("an update inside", {"change": NamespaceRelabel(CLAIM.target, CLAIM.change, {}, {})}),
+    ("an update inside", {"change": NamespaceRelabel(CLAIM.target, CLAIM.digests, {}, {})}),
 ]  # fmt: skip
 
 
@@ -322,7 +322,9 @@ def test_approved_namespace_deletion_covers_nothing_else(fields):
 
 
 def test_approved_pvc_deletion_does_not_cover_its_namespace():
-    claim = build_change_request(target=CLAIM.target, change=CLAIM.change, losses=Losses(volumes=1))
+    claim = build_change_request(
+        target=CLAIM.target, change=CLAIM.digests, losses=Losses(volumes=1)
+    )
     assert (
         assert_allowed(decide_admission(build_facts(CLAIM, claim, build_approval(claim))))
         is Reason.APPROVED

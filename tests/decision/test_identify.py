@@ -208,6 +208,6 @@ def test_username_cache_is_case_sensitive_and_bounded(monkeypatch):
     )
     assert isinstance(directory.identify_username("Bob@example.com"), Agent)
     assert isinstance(directory.identify_username("x"), Human)
-    assert set(directory._named) == {"bob@example.com", "Bob@example.com", "x"}
+    assert set(directory._identified) == {"bob@example.com", "Bob@example.com", "x"}
     directory.identify_username("y")
-    assert set(directory._named) == {"y"}
+    assert set(directory._identified) == {"y"}

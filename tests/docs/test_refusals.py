@@ -53,7 +53,11 @@ def test_every_branch_of_a_denial_function_has_an_example_message() -> None:
     warnings = (text for answers in ANSWERS.values() for each in answers for text in each.warnings)
     shown = "\n".join((*SAID, *warnings))
     # These only name the operation, such as "Not created".
-    labels = {*denial._NOT_DONE_LABELS.values(), *denial._NOT_DONE.values(), *denial._NOT_DONE}
+    labels = {
+        *denial._NOT_DONE_BY_OPERATION.values(),
+        *denial._NOT_DONE_BY_VERB.values(),
+        *denial._NOT_DONE_BY_VERB,
+    }
     phrases = {text for text in list_literals(denial) if " " in text.strip()} - labels
     assert {text for text in phrases if text not in shown} == set(), (
         "add an example to ANSWERS in tests/docs/refusals.py"

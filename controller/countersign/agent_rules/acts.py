@@ -39,27 +39,27 @@ _SIGNED_CONTAINER_FIELDS: Final = (
 _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def build_exec_access_request(rule_context: RuleContext) -> AccessRequest:
+def build_exec_access_request(context: RuleContext) -> AccessRequest:
     """Return the access to approve for a pod.
 
     `exec` and `attach` are the same act, whatever the command.
     """
-    uid = get_uid(rule_context.related_object)
-    sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(rule_context)}."
+    uid = get_uid(context.related_object)
+    sentence = f"For up to an hour, the agent could run any command in this pod, read or change its data, and act as {_describe_service_account(context)}."
     return build_access_request(
-        rule_context,
+        context,
         "exec",
         build_change_to_sign_for_access("exec", {"pod": uid}, (sentence,)),
         uid,
     )
 
 
-def build_token_access_request(rule_context: RuleContext) -> AccessRequest:
-    audiences = sorted(get_list(rule_context.request.object, "spec", "audiences"))
-    sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_describe_service_account(rule_context)}."
-    bound = {"account": rule_context.account, "audiences": audiences, "seconds": HOUR_SECONDS}
+def build_token_access_request(context: RuleContext) -> AccessRequest:
+    audiences = sorted(get_list(context.request.object, "spec", "audiences"))
+    sentence = f"For up to an hour, the agent could get tokens that last one more hour, and act as {_describe_service_account(context)}."
+    bound = {"account": context.account, "audiences": audiences, "seconds": HOUR_SECONDS}
     return build_access_request(
-        rule_context,
+        context,
         "token",
         build_change_to_sign_for_access(
             "token", bound, (sentence, *format_value_lines([("audiences", audiences)]))
@@ -67,28 +67,30 @@ def build_token_access_request(rule_context: RuleContext) -> AccessRequest:
     )
 
 
-def build_workload_access_request(rule_context: RuleContext) -> AccessRequest:
+def build_workload_access_request(context: RuleContext) -> AccessRequest:
     """Return the access to approve for a workload.
 
     Creating it and updating it to the same content are the same act.
     """
-    bound, lines = extract_workload_fields_to_sign(rule_context)
+    bound, lines = extract_workload_fields_to_sign(context)
     sentence = (
-        f"This workload would run the agent's program as {_describe_service_account(rule_context)}."
+        f"This workload would run the agent's program as {_describe_service_account(context)}."
     )
-    if rule_context.request.kind in FLUX:
-        sentence = f"Flux would apply and prune by this object as {_describe_service_account(rule_context)}."
+    if context.request.kind in FLUX:
+        sentence = (
+            f"Flux would apply and prune by this object as {_describe_service_account(context)}."
+        )
     return build_access_request(
-        rule_context, "run", build_change_to_sign_for_access("run", bound, (sentence, *lines))
+        context, "run", build_change_to_sign_for_access("run", bound, (sentence, *lines))
     )
 
 
-def extract_workload_fields_to_sign(rule_context: RuleContext) -> tuple[Json, tuple[str, ...]]:
+def extract_workload_fields_to_sign(context: RuleContext) -> tuple[Json, tuple[str, ...]]:
     """Return the workload's fields that the signature covers, and human-readable lines for them.
 
     For a custom resource, the signature covers the whole spec.
     """
-    request = rule_context.request
+    request = context.request
     if request.resource not in BUILT_IN_POD_KINDS.get(request.group, ()):
         spec = {"spec": get_mapping(request.object, "spec")}
         return spec, format_change_lines({}, spec)
@@ -101,7 +103,7 @@ def extract_workload_fields_to_sign(rule_context: RuleContext) -> tuple[Json, tu
     volumes = sorted(sources.values(), key=render_canonical_json)
     containers = [_extract_container_fields_to_sign(each) for each in _iter_containers(pod)]
     bound: Json = {
-        "account": rule_context.account,
+        "account": context.account,
         "containers": containers,
         "volumes": volumes,
         "privileges": get_mapping(pod, "securityContext"),
@@ -183,13 +185,13 @@ def _extract_container_fields_to_sign(container: JsonObject) -> Json:
     return {key: value for key, value in parts.items() if value}
 
 
-def _describe_service_account(rule_context: RuleContext) -> str:
-    home = rule_context.request.namespace
+def _describe_service_account(context: RuleContext) -> str:
+    home = context.request.namespace
     right = next(
         (
             each.permission
-            for each in rule_context.privileged_accounts.reasons
-            if each.account in ((home, rule_context.account), (home, "*"))
+            for each in context.privileged_accounts.reasons
+            if each.account in ((home, context.account), (home, "*"))
         ),
         None,
     )
@@ -198,7 +200,7 @@ def _describe_service_account(rule_context: RuleContext) -> str:
         if right
         else ""
     )
-    return f"the ServiceAccount {rule_context.account[:200]}{may}"
+    return f"the ServiceAccount {context.account[:200]}{may}"
 
 
 def build_change_to_sign_for_access(
@@ -210,9 +212,9 @@ def build_change_to_sign_for_access(
 
 
 def build_access_request(
-    rule_context: RuleContext, action: AccessAction, signed_change: Change, uid: str = ""
+    context: RuleContext, action: AccessAction, signed_change: Change, uid: str = ""
 ) -> AccessRequest:
-    request = rule_context.request
+    request = context.request
     target = Target(
         request.group,
         request.version,

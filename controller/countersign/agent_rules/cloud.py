@@ -48,22 +48,22 @@ def build_cloud_account_cel_filter(account_name_cel: CelTerm) -> Callable[[RuleF
     return lambda known: known.render_namespaced_name_match_cel(known.cloud, account_name_cel.cel)
 
 
-def evaluate_token_request(rule_context: RuleContext) -> Finding:
+def evaluate_token_request(context: RuleContext) -> Finding:
     entries, spec = (
-        _find_cloud_accounts(rule_context),
-        get_mapping(rule_context.request.object, "spec"),
+        _find_cloud_accounts(context),
+        get_mapping(context.request.object, "spec"),
     )
     if not any(list(get_list(spec, "audiences")) == [each.audience] for each in entries):
         return f"{CLOUD_TRUST_NOTE}, so reviewers can approve only tokens with the audience {entries[0].audience}. {_CLOUD_COMMAND_HINT}"
     if spec.get("expirationSeconds", acts.HOUR_SECONDS) > TOKEN_LIFETIME.total_seconds():
         return f"{CLOUD_TRUST_NOTE}, so reviewers can approve only tokens that last {render_duration(TOKEN_LIFETIME)}. {_CLOUD_COMMAND_HINT}"
     intent = parse_cloud_intent_annotation(
-        get_string(rule_context.request.object, "metadata", "annotations", ANNOTATION_INTENT)
+        get_string(context.request.object, "metadata", "annotations", ANNOTATION_INTENT)
     )
     if intent is None:
         return f"{CLOUD_TRUST_NOTE}, and the annotation {ANNOTATION_INTENT} cannot be read. {_CLOUD_COMMAND_HINT}"
     return acts.build_access_request(
-        rule_context,
+        context,
         "login",
         build_change_to_sign_for_cloud_login(entries, spec["audiences"][0], intent),
     )
@@ -143,40 +143,40 @@ def deny_cloud_account_token_secret(_: RuleContext) -> Finding:
     return f"{CLOUD_TRUST_NOTE}, and a token in a Secret never expires, so it cannot be approved. {_CLOUD_COMMAND_HINT}"
 
 
-def evaluate_workload_using_cloud_account(rule_context: RuleContext) -> Finding:
-    if unnamed := accounts.deny_workload_with_generate_name(rule_context.request):
+def evaluate_workload_using_cloud_account(context: RuleContext) -> Finding:
+    if unnamed := accounts.deny_workload_with_generate_name(context.request):
         return unnamed
-    bound, lines = acts.extract_workload_fields_to_sign(rule_context)
-    sentence = f"For as long as it exists, this workload could do all that {_describe_cloud_role(_find_cloud_accounts(rule_context))} may."
-    return _build_cloud_access_request(rule_context, "run", bound, (sentence, *lines))
+    bound, lines = acts.extract_workload_fields_to_sign(context)
+    sentence = f"For as long as it exists, this workload could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may."
+    return _build_cloud_access_request(context, "run", bound, (sentence, *lines))
 
 
-def evaluate_pod_exec(rule_context: RuleContext) -> Finding:
-    if rule_context.related_object is None:
-        return accounts.evaluate_pod_exec(rule_context)
-    uid = get_uid(rule_context.related_object)
-    sentence = f"Any command in this pod could do all that {_describe_cloud_role(_find_cloud_accounts(rule_context))} may. Its tokens and programs outlast the signature."
-    return _build_cloud_access_request(rule_context, "exec", {"pod": uid}, (sentence,), uid)
+def evaluate_pod_exec(context: RuleContext) -> Finding:
+    if context.related_object is None:
+        return accounts.evaluate_pod_exec(context)
+    uid = get_uid(context.related_object)
+    sentence = f"Any command in this pod could do all that {_describe_cloud_role(_find_cloud_accounts(context))} may. Its tokens and programs outlast the signature."
+    return _build_cloud_access_request(context, "exec", {"pod": uid}, (sentence,), uid)
 
 
-def evaluate_annotation_change(rule_context: RuleContext) -> Finding:
+def evaluate_annotation_change(context: RuleContext) -> Finding:
     """Evaluate a change to a cloud ServiceAccount's annotations.
 
     Creating the ServiceAccount counts too, since the cloud provider trusts its name and not its
     UID.
     """
     old, new = (
-        _get_annotations_needing_approval(rule_context.request.old_object),
-        _get_annotations_needing_approval(rule_context.request.object),
+        _get_annotations_needing_approval(context.request.old_object),
+        _get_annotations_needing_approval(context.request.object),
     )
     if old == new:
         return None
-    sentence = f"Annotations choose the cloud role of this account's pods. It is registered as {_describe_cloud_role(_find_cloud_accounts(rule_context))}."
+    sentence = f"Annotations choose the cloud role of this account's pods. It is registered as {_describe_cloud_role(_find_cloud_accounts(context))}."
     lines = format_change_lines(
         {"annotations": old} if old else {}, {"annotations": new} if new else {}
     )
     return _build_cloud_access_request(
-        rule_context, "annotate", {"old": old, "new": new}, (sentence, *lines)
+        context, "annotate", {"old": old, "new": new}, (sentence, *lines)
     )
 
 
@@ -189,27 +189,27 @@ def _get_annotations_needing_approval(service_account: JsonObject | None) -> Jso
 
 
 def _build_cloud_access_request(
-    rule_context: RuleContext,
+    context: RuleContext,
     action: AccessAction,
     signed_fields: JsonObject,
     description_lines: tuple[str, ...],
     uid: str = "",
 ) -> Finding:
     return acts.build_access_request(
-        rule_context,
+        context,
         action,
         acts.build_change_to_sign_for_access(
             action,
-            {**signed_fields, "roles": _list_cloud_roles(_find_cloud_accounts(rule_context))},
+            {**signed_fields, "roles": _list_cloud_roles(_find_cloud_accounts(context))},
             description_lines,
         ),
         uid,
     )
 
 
-def _find_cloud_accounts(rule_context: RuleContext) -> Sequence[CloudAccount]:
+def _find_cloud_accounts(context: RuleContext) -> Sequence[CloudAccount]:
     return find_protected_cloud_accounts(
-        rule_context.request.namespace, rule_context.account, rule_context.snapshot
+        context.request.namespace, context.account, context.snapshot
     )
 
 

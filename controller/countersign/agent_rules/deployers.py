@@ -35,23 +35,23 @@ SOURCE_DENIAL: Final = f"{_SOURCE_REASON} {PROPOSE_IN_GIT_HINT}"
 RESUME_DENIAL: Final = "Resuming an object that somebody else suspended requires approval, which Countersign cannot request now. Ask the person you work for to resume it."
 
 
-def deny_flux_change_as_admin(rule_context: RuleContext) -> Finding:
-    return f"{_FLUX_REASON} {explain_restricted_fields(rule_context.request)}"
+def deny_flux_change_as_admin(context: RuleContext) -> Finding:
+    return f"{_FLUX_REASON} {explain_restricted_fields(context.request)}"
 
 
-def evaluate_argo_cd_change(rule_context: RuleContext) -> Finding:
+def evaluate_argo_cd_change(context: RuleContext) -> Finding:
     """Allow an update that matched the rule only by its zero values (deployer_zero_values.py)."""
-    explanation = explain_restricted_fields(rule_context.request)
+    explanation = explain_restricted_fields(context.request)
     if not explanation:
         return None
     return f"{_ARGO_CD_REASON} {explanation}"
 
 
-def evaluate_custom_workload(rule_context: RuleContext) -> Finding:
+def evaluate_custom_workload(context: RuleContext) -> Finding:
     """Evaluate it like any workload. For Flux's kinds, a denial also names the fields."""
-    finding = accounts.evaluate_workload_service_account(rule_context)
-    if isinstance(finding, str) and rule_context.request.kind in FLUX:
-        return f"{finding} {explain_restricted_fields(rule_context.request)}"
+    finding = accounts.evaluate_workload_service_account(context)
+    if isinstance(finding, str) and context.request.kind in FLUX:
+        return f"{finding} {explain_restricted_fields(context.request)}"
     return finding
 
 
@@ -62,31 +62,29 @@ def parse_changed_source(request: Request) -> FluxSourceConsumer:
     return parse_flux_consumer(request.kind, {"metadata": metadata, "spec": spec})
 
 
-def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
+def evaluate_flux_source_change(context: RuleContext) -> Finding:
     """Evaluate a source like the most privileged Kustomization or HelmRelease that uses it."""
     privileged = []
-    for consumer in rule_context.consumers:
+    for consumer in context.consumers:
         namespace = consumer.reference.namespace
         as_consumer = replace(
-            rule_context,
-            request=replace(rule_context.request, namespace=namespace),
+            context,
+            request=replace(context.request, namespace=namespace),
             account=consumer.account,
         )
         is_cloud = bool(
             consumer.account
-            and find_environments_with_cloud_account(
-                namespace, rule_context.snapshot, consumer.account
-            )
+            and find_environments_with_cloud_account(namespace, context.snapshot, consumer.account)
         )
         if (
             not consumer.account
             or accounts.explain_why_access_cannot_be_approved(as_consumer, "deploy as")
             # A ProtectedEnvironment protects a cloud ServiceAccount only against requests in that
             # ServiceAccount's namespace, so deny changing a Flux source in another namespace.
-            or (is_cloud and namespace != rule_context.request.namespace)
+            or (is_cloud and namespace != context.request.namespace)
         ):
             user = _describe_flux_source_consumer(consumer)
-            explanation = explain_restricted_fields(rule_context.request)
+            explanation = explain_restricted_fields(context.request)
             return f"{_SOURCE_REASON} It is used by {user}. {explanation}"
         if is_cloud or accounts.uses_privileged_service_account(as_consumer):
             privileged.append(consumer)
@@ -95,40 +93,40 @@ def evaluate_flux_source_change(rule_context: RuleContext) -> Finding:
     names = sorted({f"{each.reference.namespace}/{each.account}" for each in privileged})
     others = f", and as {len(names) - 1} more" if len(names) > 1 else ""
     sentence = f"Flux would apply and prune by this source as the privileged ServiceAccount {names[0][:200]}{others}."
-    bound = {"spec": get_mapping(rule_context.request.object, "spec"), "accounts": names}
+    bound = {"spec": get_mapping(context.request.object, "spec"), "accounts": names}
     return acts.build_access_request(
-        rule_context,
+        context,
         "change",
         acts.build_change_to_sign_for_access(
-            "change", bound, (sentence, *_describe_new_spec(rule_context))
+            "change", bound, (sentence, *_describe_new_spec(context))
         ),
     )
 
 
-def evaluate_gitops_sync_resume(rule_context: RuleContext) -> Finding:
-    scope = build_cel_variables_for_request(rule_context.request)
-    if rule_context.request.kind == APPLICATIONS and TURNS_ON_PRUNING.evaluate(scope):
+def evaluate_gitops_sync_resume(context: RuleContext) -> Finding:
+    scope = build_cel_variables_for_request(context.request)
+    if context.request.kind == APPLICATIONS and TURNS_ON_PRUNING.evaluate(scope):
         # Even the agent's own suspension does not show that the Application pruned before.
         sentence = sentences.TURNS_ON_PRUNING
-    elif rule_context.suspended_by_requester:
+    elif context.suspended_by_requester:
         return None
     else:
         sentence = "The agent is not known to have suspended this object. Once it is resumed, all that has changed meanwhile is applied, and may be pruned."
-    uid = rule_context.request.target_uid
-    bound = {"object": uid, "spec": get_mapping(rule_context.request.object, "spec")}
+    uid = context.request.target_uid
+    bound = {"object": uid, "spec": get_mapping(context.request.object, "spec")}
     return acts.build_access_request(
-        rule_context,
+        context,
         "resume",
         acts.build_change_to_sign_for_access(
-            "resume", bound, (sentence, *_describe_new_spec(rule_context))
+            "resume", bound, (sentence, *_describe_new_spec(context))
         ),
         uid,
     )
 
 
-def _describe_new_spec(rule_context: RuleContext) -> tuple[str, ...]:
+def _describe_new_spec(context: RuleContext) -> tuple[str, ...]:
     """Describe the whole new spec, not a diff, since the digest does not cover the old spec."""
-    return format_change_lines({}, {"spec": get_mapping(rule_context.request.object, "spec")})
+    return format_change_lines({}, {"spec": get_mapping(context.request.object, "spec")})
 
 
 def _describe_flux_source_consumer(consumer: FluxSourceConsumer) -> str:

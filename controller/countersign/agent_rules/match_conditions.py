@@ -391,14 +391,14 @@ def _build_agent_rules_webhook(
     agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
     agent_shard: AgentShard,
-    filter_inputs: RuleFilterInputs,
+    inputs: RuleFilterInputs,
 ) -> Json:
     """Build an entry with a single match condition.
 
     The API server evaluates every condition for every requester, but short-circuits within one.
     """
     meets = " || ".join(
-        _render_rule_match_cel(row, asks, agent_rules, filter_inputs) for row, asks in agent_rules
+        _render_rule_match_cel(row, asks, agent_rules, inputs) for row, asks in agent_rules
     )
     conditions = [
         build_named_match_condition(
@@ -431,7 +431,7 @@ def _build_fallback_admission_policy(
     agent_rules: _RulesWithOperations,
     selectors: Mapping[str, Json],
     agent_shards: Sequence[AgentShard],
-    filter_inputs: RuleFilterInputs,
+    inputs: RuleFilterInputs,
 ) -> list[AdmissionObject]:
     """Build the admission policy that enforces these rules without the webhook.
 
@@ -440,7 +440,7 @@ def _build_fallback_admission_policy(
     """
     checks = [
         build_validation(
-            f"!variables.agent || ![{_RESOURCE_CEL}].exists(kind, {_render_rule_match_cel(row, asks, agent_rules, filter_inputs)})",
+            f"!variables.agent || ![{_RESOURCE_CEL}].exists(kind, {_render_rule_match_cel(row, asks, agent_rules, inputs)})",
             row.denial_message,
         )
         for row, asks in agent_rules
@@ -470,7 +470,7 @@ def _render_rule_match_cel(
     agent_rule: AgentRule,
     operations: frozenset[_ResourceOperation],
     webhook_rules: _RulesWithOperations,
-    filter_inputs: RuleFilterInputs,
+    inputs: RuleFilterInputs,
 ) -> str:
     """Return CEL that checks whether a request matches this agent rule.
 
@@ -489,7 +489,7 @@ def _render_rule_match_cel(
         [
             f"({kinds})",
             *([] if agent_rule.when is ALWAYS else [agent_rule.when.cel]),
-            *([agent_rule.narrow(filter_inputs)] if agent_rule.narrow else []),
+            *([agent_rule.narrow(inputs)] if agent_rule.narrow else []),
         ]
     )
 

@@ -54,12 +54,12 @@ GAINS_SUBJECT: Final = NEW.get_field("subjects", []).exists(
 )
 
 
-def evaluate_role(rule_context: RuleContext) -> Finding:
-    _, rules = parse_role(rule_context.request.object or {})
+def evaluate_role(context: RuleContext) -> Finding:
+    _, rules = parse_role(context.request.object or {})
     impersonates = any(verb.startswith("impersonate") for rule in rules for verb in rule.verbs)
     permissions = (
-        *_list_dangerous_permissions(rule_context),
-        *(TAKEOVER_PERMISSIONS if _grant_covers_privileged_account(rule_context) else ()),
+        *_list_dangerous_permissions(context),
+        *(TAKEOVER_PERMISSIONS if _grant_covers_privileged_account(context) else ()),
     )
     return (
         ROLE_DENIAL
@@ -68,15 +68,13 @@ def evaluate_role(rule_context: RuleContext) -> Finding:
     )
 
 
-def evaluate_role_binding(rule_context: RuleContext) -> Finding:
-    request = rule_context.request
+def evaluate_role_binding(context: RuleContext) -> Finding:
+    request = context.request
     gives = find_most_severe_permission_of_role(
-        parse_role(rule_context.related_object or {})[1],
-        (*_list_dangerous_permissions(rule_context), *TAKEOVER_PERMISSIONS),
+        parse_role(context.related_object or {})[1],
+        (*_list_dangerous_permissions(context), *TAKEOVER_PERMISSIONS),
     )
-    if gives is None or not (
-        gives.in_any_namespace or _grant_covers_privileged_account(rule_context)
-    ):
+    if gives is None or not (gives.in_any_namespace or _grant_covers_privileged_account(context)):
         return None
     newcomers = [
         each
@@ -96,9 +94,7 @@ def evaluate_role_binding(rule_context: RuleContext) -> Finding:
     users += [UserInfo("", groups=frozenset({group})) for group in bound.groups]
     return (
         None
-        if all(
-            isinstance(rule_context.snapshot.directory.identify_user(user), Agent) for user in users
-        )
+        if all(isinstance(context.snapshot.directory.identify_user(user), Agent) for user in users)
         else BINDING_DENIAL
     )
 
@@ -110,39 +106,36 @@ def get_referenced_role(request: Request) -> Target:
     return Target(RBAC, "v1", "clusterroles", name)
 
 
-def _list_dangerous_permissions(rule_context: RuleContext) -> tuple[RbacPermission, ...]:
+def _list_dangerous_permissions(context: RuleContext) -> tuple[RbacPermission, ...]:
     return list_privileged_permissions(
         kind
-        for environment in rule_context.snapshot.environments.values()
+        for environment in context.snapshot.environments.values()
         for kind in environment.resources
     )
 
 
-def _grant_covers_privileged_account(rule_context: RuleContext) -> bool:
+def _grant_covers_privileged_account(context: RuleContext) -> bool:
     """Whether the grant is cluster-wide, or in a namespace with a privileged ServiceAccount."""
-    return (
-        not rule_context.request.namespace
-        or not rule_context.privileged_accounts.namespaces.isdisjoint(
-            {rule_context.request.namespace, "*"}
-        )
+    return not context.request.namespace or not context.privileged_accounts.namespaces.isdisjoint(
+        {context.request.namespace, "*"}
     )
 
 
-def render_privileged_role_cel(filter_inputs: RuleFilterInputs) -> str:
+def render_privileged_role_cel(inputs: RuleFilterInputs) -> str:
     """Return CEL that checks whether the role may grant dangerous permissions."""
     impersonates = 'rule.?verbs.orValue([]).exists(verb, verb.startsWith("impersonate"))'
-    return f"object.rules.exists(rule, {impersonates} || {_render_grants_any_permission_cel(list_privileged_permissions(filter_inputs.listed_kinds))} || {_render_privileged_namespace_cel(filter_inputs)} && {_render_grants_any_permission_cel(TAKEOVER_PERMISSIONS)})"
+    return f"object.rules.exists(rule, {impersonates} || {_render_grants_any_permission_cel(list_privileged_permissions(inputs.listed_kinds))} || {_render_privileged_namespace_cel(inputs)} && {_render_grants_any_permission_cel(TAKEOVER_PERMISSIONS)})"
 
 
-def render_privileged_binding_cel(filter_inputs: RuleFilterInputs) -> str:
+def render_privileged_binding_cel(inputs: RuleFilterInputs) -> str:
     """Return CEL that checks whether the binding's role may grant dangerous permissions."""
-    name, privileged_accounts = "object.roleRef.name", filter_inputs.privileged_accounts
-    wide = f"{filter_inputs.render_in_list_cel(privileged_accounts.any_namespace_roles, name)} || {_render_privileged_namespace_cel(filter_inputs)} && {filter_inputs.render_in_list_cel(privileged_accounts.cluster_wide_roles - privileged_accounts.any_namespace_roles, name)}"
-    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {filter_inputs.render_namespaced_name_match_cel(privileged_accounts.roles, name)})'
+    name, privileged_accounts = "object.roleRef.name", inputs.privileged_accounts
+    wide = f"{inputs.render_in_list_cel(privileged_accounts.any_namespace_roles, name)} || {_render_privileged_namespace_cel(inputs)} && {inputs.render_in_list_cel(privileged_accounts.cluster_wide_roles - privileged_accounts.any_namespace_roles, name)}"
+    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {inputs.render_namespaced_name_match_cel(privileged_accounts.roles, name)})'
 
 
-def _render_privileged_namespace_cel(filter_inputs: RuleFilterInputs) -> str:
-    return filter_inputs.render_in_list_cel({"", *filter_inputs.privileged_accounts.namespaces})
+def _render_privileged_namespace_cel(inputs: RuleFilterInputs) -> str:
+    return inputs.render_in_list_cel({"", *inputs.privileged_accounts.namespaces})
 
 
 def _render_grants_any_permission_cel(permissions: Iterable[RbacPermission]) -> str:

@@ -44,17 +44,17 @@ def render_requester_is_not_creator_cel(_: RuleFilterInputs) -> str:
     return f"!({is_labelled} && {CREATOR.old_value} == {USERNAME} && !({build_is_copy_cel('oldObject')}))"
 
 
-def evaluate_secret_erasure(rule_context: RuleContext) -> Finding:
+def evaluate_secret_erasure(context: RuleContext) -> Finding:
     """Evaluate deleting or emptying a Secret, which are the same act.
 
     The approval covers the Secret's UID, since a digest of the data could reveal the values.
     """
-    request = rule_context.request
+    request = context.request
     metadata_checks = (
         get_string_map(request.old_object, "metadata", each) for each in ("labels", "annotations")
     )
-    namespace = rule_context.snapshot.namespaces.get(request.namespace)
-    is_open = namespace and not rule_context.snapshot.covering.find_for_namespace(
+    namespace = context.snapshot.namespaces.get(request.namespace)
+    is_open = namespace and not context.snapshot.covering.find_for_namespace(
         request.namespace, namespace.labels
     )
     secret = Target("", "v1", "secrets", request.target_name, request.namespace)
@@ -62,7 +62,7 @@ def evaluate_secret_erasure(rule_context: RuleContext) -> Finding:
         return None
     uid = request.target_uid
     return acts.build_access_request(
-        rule_context,
+        context,
         "erase",
         acts.build_change_to_sign_for_access("erase", {"secret": uid}, (_DATA_LOSS_WARNING,)),
         uid,

@@ -111,31 +111,31 @@ def create_operator_context(
 
 
 def build_operator(
-    operator_context: OperatorContext,
+    context: OperatorContext,
     features: Sequence[Callable[[OperatorContext, AdmissionCompiler], OperatorExtension]],
 ) -> OperatorComponents:
     """`features`: the hooks `operator` of app/features.py."""
-    settings = operator_context.settings
-    owners = _build_data_owning_kinds_tracker(operator_context)
-    workload_owners = _build_workload_owner_tracker(operator_context)
-    account_tracker = _build_account_tracker(operator_context)
-    tampering, writer = _build_lockdown_reconciler_and_writer(operator_context)
+    settings = context.settings
+    owners = _build_data_owning_kinds_tracker(context)
+    workload_owners = _build_workload_owner_tracker(context)
+    account_tracker = _build_account_tracker(context)
+    tampering, writer = _build_lockdown_reconciler_and_writer(context)
     outage = WebhookHealthReconciler(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.event_recorder,
-        operator_context.metrics,
+        context.api,
+        context.clock,
+        context.event_recorder,
+        context.metrics,
         namespace=settings.namespace,
-        wake=operator_context.urgent.set,
+        wake=context.urgent.set,
     )
-    certificate = _build_certificate_rotation(operator_context)
+    certificate = _build_certificate_rotation(context)
     compiler = _build_admission_config_compiler(
-        operator_context,
+        context,
         writer,
         account_tracker,
         lambda: owners.observed.add_workload_owners(workload_owners.observed),
     )
-    extensions = tuple(extend(operator_context, compiler) for extend in features)
+    extensions = tuple(extend(context, compiler) for extend in features)
     [retainer] = [each.retainer for each in extensions if each.retainer]
     label_history = next((each.label_history for each in extensions if each.label_history), None)
     authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
@@ -145,18 +145,16 @@ def build_operator(
             if extension.notify:
                 extension.notify(topic, notification)
 
-    protection = _build_protection_reconciler(
-        operator_context, compiler, certificate, outage, authorizer
-    )
+    protection = _build_protection_reconciler(context, compiler, certificate, outage, authorizer)
     bulletin = InstallationStatusReconciler(
-        operator_context.statuses,
+        context.statuses,
         build_lockdown_condition,
-        lambda default: build_break_glass_condition(default, operator_context.clock.now()),
+        lambda default: build_break_glass_condition(default, context.clock.now()),
         certificate.get_condition,
         owners.build_data_owners_known_condition,
         lambda _: build_log_stored_condition(
             enabled=settings.stored_log,
-            failure=outage.log_failure or operator_context.stored_log.get_failure(),
+            failure=outage.log_failure or context.stored_log.get_failure(),
         ),
         fields=lambda: {"strongerAccounts": account_tracker.format_status_lines()},
     )
@@ -165,137 +163,129 @@ def build_operator(
     enforcing = (outage, tampering, protection)
     reporting: tuple[Reconciler, ...] = (
         bulletin,
-        LabellingStatusReconciler(operator_context.statuses, lambda: writer.labelling_error),
+        LabellingStatusReconciler(context.statuses, lambda: writer.labelling_error),
         *(reconciler for each in extensions for reconciler in each.before_requests),
-        _build_change_request_reconcilers(operator_context, retainer, label_history),
-        OrphanedApprovalReconciler(operator_context.api),
+        _build_change_request_reconcilers(context, retainer, label_history),
+        OrphanedApprovalReconciler(context.api),
         *(reconciler for each in extensions for reconciler in each.after_requests),
-        ProtectionDriftReconciler(
-            operator_context.api, operator_context.event_recorder, operator_context.metrics
-        ),
+        ProtectionDriftReconciler(context.api, context.event_recorder, context.metrics),
         BreakGlassReconciler(
-            operator_context.clock,
-            operator_context.records,
-            operator_context.event_recorder,
-            operator_context.metrics,
+            context.clock,
+            context.records,
+            context.event_recorder,
+            context.metrics,
             partial(notify, "glass"),
         ),
-        LogExpiryReconciler(operator_context.api, operator_context.clock),
+        LogExpiryReconciler(context.api, context.clock),
     )
-    definitions = CrdReconciler(operator_context.api, operator_context.clock)
+    definitions = CrdReconciler(context.api, context.clock)
     return OperatorComponents(
         settings=settings,
-        api=operator_context.api,
-        lease=_build_leader_elector(operator_context),
+        api=context.api,
+        lease=_build_leader_elector(context),
         admission_writer=writer,
-        metrics=operator_context.metrics,
-        watches=operator_context.watches,
-        events=_build_kopf_watcher(operator_context),
+        metrics=context.metrics,
+        watches=context.watches,
+        events=_build_kopf_watcher(context),
         owners=(owners, workload_owners),
         loops=(
             ReconcileLoop(
                 "guards",
-                operator_context.state,
+                context.state,
                 enforcing,
-                operator_context.clock,
-                operator_context.metrics,
-                operator_context.urgent,
+                context.clock,
+                context.metrics,
+                context.urgent,
                 definitions=definitions,
             ),
             ReconcileLoop(
                 "records",
-                operator_context.state,
+                context.state,
                 reporting,
-                operator_context.clock,
-                operator_context.metrics,
-                operator_context.woken,
+                context.clock,
+                context.metrics,
+                context.woken,
             ),
-            _build_agent_suspension_loop(operator_context, notify),
+            _build_agent_suspension_loop(context, notify),
         ),
         outage=outage,
-        uninstall_handler=_build_uninstall_handler(operator_context),
+        uninstall_handler=_build_uninstall_handler(context),
         extensions=extensions,
     )
 
 
 def _build_change_request_reconcilers(
-    operator_context: OperatorContext,
+    context: OperatorContext,
     data_retainer: DataRetainer,
     label_history: LabelHistory | None,
 ) -> ChangeRequestReconciler:
-    settings = operator_context.settings
+    settings = context.settings
     lifecycle = ChangeRequestReconciler(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.live,
-        statuses=operator_context.statuses,
-        impact=ImpactAnalyzer(operator_context.api, operator_context.live, label_history),
+        context.api,
+        context.clock,
+        context.live,
+        statuses=context.statuses,
+        impact=ImpactAnalyzer(context.api, context.live, label_history),
         retainer=data_retainer,
-        event_recorder=operator_context.event_recorder,
+        event_recorder=context.event_recorder,
         cleanup=CleanupSettings(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
     )
     for kind in CONFIG_KINDS:
-        operator_context.watches.add_listener(
+        context.watches.add_listener(
             get_collection_path(kind.resource), lifecycle.handle_custom_resource_event
         )
-    operator_context.watches.add_listener(
+    context.watches.add_listener(
         get_collection_path("namespaces"), lifecycle.handle_namespace_event
     )
     return lifecycle
 
 
 def _build_agent_suspension_loop(
-    operator_context: OperatorContext, notify: Callable[[str, Notification], object]
+    context: OperatorContext, notify: Callable[[str, Notification], object]
 ) -> ReconcileLoop:
     """Builds the reconcile loop for suspensions.
 
     They get their own loop, since it polls the API server while a suspension begins or ends.
     """
     woken = asyncio.Event()
-    operator_context.watches.add_listener(
-        get_collection_path("agentidentities"), lambda *_: woken.set()
-    )
+    context.watches.add_listener(get_collection_path("agentidentities"), lambda *_: woken.set())
 
     def wake_for_request_to_resume(event: str, request: JsonObject) -> None:
         target = get_string(request, "spec", "target", "resource")
         if event == "ADDED" and target == "agentidentities":
             woken.set()
 
-    operator_context.watches.add_listener(
-        get_collection_path("changerequests"), wake_for_request_to_resume
-    )
+    context.watches.add_listener(get_collection_path("changerequests"), wake_for_request_to_resume)
     suspensions = SuspensionReconciler(
-        operator_context.api,
-        operator_context.clock,
-        statuses=operator_context.statuses,
-        log=operator_context.records,
-        event_recorder=operator_context.event_recorder,
-        metrics=operator_context.metrics,
+        context.api,
+        context.clock,
+        statuses=context.statuses,
+        log=context.records,
+        event_recorder=context.event_recorder,
+        metrics=context.metrics,
         notify=notify,
     )
     return ReconcileLoop(
         "suspensions",
-        operator_context.state,
+        context.state,
         (suspensions,),
-        operator_context.clock,
-        operator_context.metrics,
+        context.clock,
+        context.metrics,
         woken,
     )
 
 
-def _build_data_owning_kinds_tracker(operator_context: OperatorContext) -> OwnerTracker:
+def _build_data_owning_kinds_tracker(context: OperatorContext) -> OwnerTracker:
     owners = OwnerTracker(
         lambda: OwnerResolver(
-            operator_context.api, partial(operator_context.live.read_target, timeout=_READ_SECONDS)
+            context.api, partial(context.live.read_target, timeout=_READ_SECONDS)
         ),
-        operator_context.urgent.set,
+        context.urgent.set,
     )
-    operator_context.watches.add_listener(
+    context.watches.add_listener(
         "/api/v1/persistentvolumeclaims", owners.handle_watch_event, metadata=True
     )
-    operator_context.watches.add_listener(
-        get_collection_path("namespaces"), owners.handle_watch_event
-    )
+    context.watches.add_listener(get_collection_path("namespaces"), owners.handle_watch_event)
     return owners
 
 
@@ -311,15 +301,15 @@ def _build_workload_owner_tracker(context: OperatorContext) -> OwnerTracker:
 
 
 def _build_admission_config_compiler(
-    operator_context: OperatorContext,
+    context: OperatorContext,
     writer: AdmissionObjectWriter,
     privileged_accounts: PrivilegedAccountTracker,
     get_observed_owners: Callable[[], ObservedOwners],
 ) -> AdmissionCompiler:
-    settings = operator_context.settings
+    settings = context.settings
     return AdmissionCompiler(
-        operator_context.api,
-        operator_context.clock,
+        context.api,
+        context.clock,
         writer,
         namespace=settings.namespace,
         webhook_url=settings.webhook_url,
@@ -336,20 +326,20 @@ def _build_admission_config_compiler(
 
 
 def _build_protection_reconciler(
-    operator_context: OperatorContext,
+    context: OperatorContext,
     compiler: AdmissionCompiler,
     certificate: CertificateRotator,
     webhook_health: WebhookHealthReconciler,
     authorizer: AuthorizerFiles | None,
 ) -> ProtectionReconciler:
     return ProtectionReconciler(
-        operator_context.api,
-        operator_context.clock,
+        context.api,
+        context.clock,
         certificates=certificate,
         applier=compiler,
-        statuses=operator_context.statuses,
-        event_recorder=operator_context.event_recorder,
-        metrics=operator_context.metrics,
+        statuses=context.statuses,
+        event_recorder=context.event_recorder,
+        metrics=context.metrics,
         in_force=lambda: webhook_health.condition,
         authorizer=authorizer,
     )
@@ -363,59 +353,57 @@ def _build_account_tracker(context: OperatorContext) -> PrivilegedAccountTracker
 
 
 def _build_lockdown_reconciler_and_writer(
-    operator_context: OperatorContext,
+    context: OperatorContext,
 ) -> tuple[LockdownReconciler, AdmissionObjectWriter]:
     tampering = LockdownReconciler(
-        operator_context.api,
-        operator_context.clock,
-        log=operator_context.records,
-        event_recorder=operator_context.event_recorder,
-        metrics=operator_context.metrics,
+        context.api,
+        context.clock,
+        log=context.records,
+        event_recorder=context.event_recorder,
+        metrics=context.metrics,
         new_incident_id=lambda: uuid4().hex[:8],
-        lockdown=operator_context.settings.lockdown_after_tampering,
+        lockdown=context.settings.lockdown_after_tampering,
     )
     return tampering, AdmissionObjectWriter(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.watches,
+        context.api,
+        context.clock,
+        context.watches,
         on_repair=tampering.report_tampering_repair,
-        wake=operator_context.urgent.set,
+        wake=context.urgent.set,
     )
 
 
-def _build_certificate_rotation(operator_context: OperatorContext) -> CertificateRotator:
-    settings = operator_context.settings
+def _build_certificate_rotation(context: OperatorContext) -> CertificateRotator:
+    settings = context.settings
     return CertificateRotator(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.owner,
-        SelfSignedAuthority(
-            operator_context.api, namespace=settings.namespace, name=settings.webhook_host
-        )
+        context.api,
+        context.clock,
+        context.owner,
+        SelfSignedAuthority(context.api, namespace=settings.namespace, name=settings.webhook_host)
         if settings.own_certificate
         else None,
-        operator_context.metrics,
+        context.metrics,
         namespace=settings.namespace,
         name=settings.webhook_host,
     )
 
 
-def _build_leader_elector(operator_context: OperatorContext) -> LeaderElector:
-    identity = f"{operator_context.settings.replica}_{uuid4().hex[:12]}"
+def _build_leader_elector(context: OperatorContext) -> LeaderElector:
+    identity = f"{context.settings.replica}_{uuid4().hex[:12]}"
     return LeaderElector(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.owner,
-        namespace=operator_context.settings.namespace,
+        context.api,
+        context.clock,
+        context.owner,
+        namespace=context.settings.namespace,
         name="countersign-operator",
         identity=identity,
     )
 
 
-def _build_kopf_watcher(operator_context: OperatorContext) -> KopfWatcher:
-    settings = operator_context.settings
+def _build_kopf_watcher(context: OperatorContext) -> KopfWatcher:
+    settings = context.settings
     return KopfWatcher(
-        operator_context.watches,
+        context.watches,
         handlers.registry,
         api_server=settings.api_server,
         ca_file=settings.api_ca_file,
@@ -424,13 +412,11 @@ def _build_kopf_watcher(operator_context: OperatorContext) -> KopfWatcher:
     )
 
 
-def _build_uninstall_handler(operator_context: OperatorContext) -> UninstallHandler:
+def _build_uninstall_handler(context: OperatorContext) -> UninstallHandler:
     handler = UninstallHandler(
-        operator_context.statuses,
-        operator_context.state,
-        namespace=operator_context.settings.namespace,
+        context.statuses,
+        context.state,
+        namespace=context.settings.namespace,
     )
-    operator_context.watches.add_listener(
-        rbac_path("rolebindings"), handler.handle_role_binding_event
-    )
+    context.watches.add_listener(rbac_path("rolebindings"), handler.handle_role_binding_event)
     return handler

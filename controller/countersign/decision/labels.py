@@ -121,25 +121,23 @@ def get_implicit_agent_name(user: UserInfo, snapshot: Snapshot, own_namespace: s
     return account if namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS else ""
 
 
-def build_label_patch(request: Request, labelling_context: LabellingContext) -> list[Json]:
+def build_label_patch(request: Request, context: LabellingContext) -> list[Json]:
     """Returns the JSON patch that corrects our labels and annotations.
 
     The patch also preserves the finalizers that an agent's update would drop. It is empty if
     nothing needs correcting.
     """
     new = request.object or {}
-    writer = _get_agent_label_value(request, labelling_context.agent)
-    by_person = _is_human_creation_to_label(request, labelling_context)
-    creator = _compute_creator(
-        request, labelling_context, gets_creator_label=bool(writer) or by_person
-    )
-    labels = _keep_labels(request, labelling_context, creator.username)
-    if writer and _may_set_agent_label(request, labelling_context):
+    writer = _get_agent_label_value(request, context.agent)
+    by_person = _is_human_creation_to_label(request, context)
+    creator = _compute_creator(request, context, gets_creator_label=bool(writer) or by_person)
+    labels = _keep_labels(request, context, creator.username)
+    if writer and _may_set_agent_label(request, context):
         labels |= {LABEL_AGENT: writer, **_list_default_job_labels(request)}
     if by_person and request.kind != NAMESPACES:
         labels[LABEL_PERSON] = "person"
     annotations = {ANNOTATION_CREATED_BY: creator.username, ANNOTATION_CREATED_AS: creator.original}
-    if labelling_context.agent and request.kind == NAMESPACES:
+    if context.agent and request.kind == NAMESPACES:
         stored = get_string_map(request.old_object, "metadata", "annotations")
         annotations[ANNOTATION_ENVIRONMENTS] = stored.get(ANNOTATION_ENVIRONMENTS, "")
     return [
@@ -149,15 +147,13 @@ def build_label_patch(request: Request, labelling_context: LabellingContext) -> 
     ]
 
 
-def _keep_labels(
-    request: Request, labelling_context: LabellingContext, creator: str
-) -> dict[str, str]:
+def _keep_labels(request: Request, context: LabellingContext, creator: str) -> dict[str, str]:
     """Returns our labels as sent, with the stored value of each that the request may not drop."""
     sent = get_string_map(request.object, "metadata", "labels")
     stored = get_string_map(request.old_object, "metadata", "labels")
     labels = {key: sent.get(key, "") for key in (LABEL_PROTECTED, LABEL_AGENT, LABEL_PERSON)}
     if request.kind == NAMESPACES:
-        if request.user.username != labelling_context.operator:
+        if request.user.username != context.operator:
             labels[LABEL_PROTECTED] = stored.get(LABEL_PROTECTED, "")
         return labels
     # The creator annotation is trusted only together with one of the labels, so they are restored
@@ -168,10 +164,10 @@ def _keep_labels(
     return labels
 
 
-def _may_set_agent_label(request: Request, labelling_context: LabellingContext) -> bool:
+def _may_set_agent_label(request: Request, context: LabellingContext) -> bool:
     """Whether adding or changing the label cannot make a selector miss its pods."""
     creates = request.operation is Operation.CREATE
-    if request.kind in labelling_context.unlabelled_kinds:
+    if request.kind in context.unlabelled_kinds:
         return False
     if request.group not in BUILT_IN_GROUPS and not creates:
         return False
@@ -201,53 +197,51 @@ def _get_agent_label_value(request: Request, agent: str) -> str:
     return value[0] if value and not request.subresource and not _is_no_op_update(request) else ""
 
 
-def _is_human_creation_to_label(request: Request, labelling_context: LabellingContext) -> bool:
+def _is_human_creation_to_label(request: Request, context: LabellingContext) -> bool:
     """Whether a person creates something that may become their own work."""
     if (
         request.operation is not Operation.CREATE
-        or labelling_context.agent
+        or context.agent
         or is_machine_username(request.user.username)
-        or request.kind in labelling_context.unlabelled_kinds
+        or request.kind in context.unlabelled_kinds
     ):
         return False
     if request.kind == NAMESPACES:
-        return any(map(requires_approval_from_humans, labelling_context.environments))
-    labels = labelling_context.namespace_labels
+        return any(map(requires_approval_from_humans, context.environments))
+    labels = context.namespace_labels
     return (
-        _is_creator_recorded_for_kind(request, labelling_context)
+        _is_creator_recorded_for_kind(request, context)
         and labels is not None
         and any(
             each.covers_namespace(request.namespace, labels)
-            for each in select_environments_tracking_human_creators(labelling_context.environments)
+            for each in select_environments_tracking_human_creators(context.environments)
         )
     )
 
 
-def _is_creator_recorded_for_kind(request: Request, labelling_context: LabellingContext) -> bool:
+def _is_creator_recorded_for_kind(request: Request, context: LabellingContext) -> bool:
     return any(
         kind.resource == request.resource
-        for kind in list_kinds_with_creator_annotation(secrets=labelling_context.secrets)
+        for kind in list_kinds_with_creator_annotation(secrets=context.secrets)
     )
 
 
 def _compute_creator(
-    request: Request, labelling_context: LabellingContext, *, gets_creator_label: bool
+    request: Request, context: LabellingContext, *, gets_creator_label: bool
 ) -> _Creator:
     """The correct values of the annotations `created-by` and `created-as`."""
     new, old = request.object or {}, request.old_object or {}
     is_namespace = request.kind == NAMESPACES
     sent = _read_creator(new)
     has_label = gets_creator_label or _has_creator_label(new) or _has_creator_label(old)
-    if not (
-        is_namespace or (has_label and _is_creator_recorded_for_kind(request, labelling_context))
-    ):
+    if not (is_namespace or (has_label and _is_creator_recorded_for_kind(request, context))):
         # Without a Countersign label, the creator annotation has no effect, so leave it as sent
         return sent
-    requester = ("" if labelling_context.agent else PERSON_PREFIX) + request.user.username
+    requester = ("" if context.agent else PERSON_PREFIX) + request.user.username
     if request.operation is Operation.UPDATE:
-        return _compute_creator_after_update(request, requester, labelling_context)
-    is_exempt = request.kind in labelling_context.unlabelled_kinds
-    if (labelling_context.agent or gets_creator_label) and not is_exempt:
+        return _compute_creator_after_update(request, requester, context)
+    is_exempt = request.kind in context.unlabelled_kinds
+    if (context.agent or gets_creator_label) and not is_exempt:
         if is_namespace:
             return sent._replace(username=requester)
         return _Creator(requester, render_created_as(_get_target(request)))
@@ -258,7 +252,7 @@ def _compute_creator(
 
 
 def _compute_creator_after_update(
-    request: Request, requester: str, labelling_context: LabellingContext
+    request: Request, requester: str, context: LabellingContext
 ) -> _Creator:
     new, old = request.object or {}, request.old_object or {}
     sent = _read_creator(new)
@@ -267,9 +261,7 @@ def _compute_creator_after_update(
         return sent._replace(username=stored.username)
     # If we corrected an operator's copy, the operator would write it again and again. An agent is
     # an operator only of objects with an owner: otherwise it applies an exported manifest.
-    if _is_copy(request, new) and (
-        not labelling_context.agent or _has_owner(request) or sent == stored
-    ):
+    if _is_copy(request, new) and (not context.agent or _has_owner(request) or sent == stored):
         return sent
     # Keep the creator annotation when its creator replaces the object from a file. Terraform edits
     # the stored object instead, and may remove the annotation so that its plan stays empty.

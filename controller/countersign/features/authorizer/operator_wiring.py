@@ -6,13 +6,13 @@ from countersign.operator.extension import OperatorExtension
 from countersign.operator.protection.compile import AdmissionCompiler
 
 
-def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
-    settings = operator_context.settings
+def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
+    settings = context.settings
     if not settings.authorizer:
         return OperatorExtension()
     files = AuthorizerConfigReconciler(
-        operator_context.api,
-        operator_context.clock,
+        context.api,
+        context.clock,
         namespace=settings.namespace,
         webhook_url=settings.webhook_url,
         folder=settings.authorizer_folder,

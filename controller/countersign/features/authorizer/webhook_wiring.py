@@ -6,18 +6,16 @@ from countersign.features.authorizer.metrics import AuthorizerMetrics
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
-def extend_webhook(webhook_context: WebhookContext) -> WebhookExtension:
-    if not webhook_context.settings.authorizer:
+def extend_webhook(context: WebhookContext) -> WebhookExtension:
+    if not context.settings.authorizer:
         return WebhookExtension()
-    counters = AuthorizerMetrics(webhook_context.metrics.registry)
-    service = build_authorizer(webhook_context, counters)
+    counters = AuthorizerMetrics(context.metrics.registry)
+    service = build_authorizer(context, counters)
     return WebhookExtension(routers=[build_authorizer_router(service, counters)])
 
 
-def build_authorizer(
-    webhook_context: WebhookContext, metrics: AuthorizerMetrics
-) -> AuthorizationService:
-    dependencies, namespace = webhook_context.dependencies, webhook_context.settings.namespace
+def build_authorizer(context: WebhookContext, metrics: AuthorizerMetrics) -> AuthorizationService:
+    dependencies, namespace = context.dependencies, context.settings.namespace
     return AuthorizationService(
         dependencies.state, dependencies.clock, dependencies.log, metrics, our_namespace=namespace
     )

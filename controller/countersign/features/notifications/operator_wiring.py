@@ -18,32 +18,28 @@ from countersign.operator.protection.compile import AdmissionCompiler
 _MESSAGES_AT_ONCE: Final = 4
 
 
-def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
+def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
     senders = ThreadPoolExecutor(_MESSAGES_AT_ONCE, "notifications")
     post = AppriseSender()
-    outbox = Outbox(post, senders, operator_context.metrics)
-    known = KnownAddressStore(
-        operator_context.api, operator_context.owner, namespace=operator_context.settings.namespace
-    )
+    outbox = Outbox(post, senders, context.metrics)
+    known = KnownAddressStore(context.api, context.owner, namespace=context.settings.namespace)
     addresses = AddressChangeReconciler(
-        operator_context.clock,
+        context.clock,
         post,
         outbox,
         known,
-        operator_context.event_recorder,
-        operator_context.metrics,
-        folder=operator_context.settings.notifications,
+        context.event_recorder,
+        context.metrics,
+        folder=context.settings.notifications,
     )
     signatures = ApprovalNotificationReconciler(
-        operator_context.clock, operator_context.statuses, outbox, lambda: addresses.recipients
+        context.clock, context.statuses, outbox, lambda: addresses.recipients
     )
-    operator_context.watches.add_listener(
-        get_collection_path("approvals"), signatures.handle_approval_event
-    )
+    context.watches.add_listener(get_collection_path("approvals"), signatures.handle_approval_event)
     request_notifier = RequestNotificationReconciler(
-        operator_context.clock, operator_context.statuses, outbox, lambda: addresses.recipients
+        context.clock, context.statuses, outbox, lambda: addresses.recipients
     )
-    operator_context.watches.add_listener(
+    context.watches.add_listener(
         get_collection_path("changerequests"), request_notifier.handle_request_event
     )
     return OperatorExtension(
@@ -52,7 +48,7 @@ def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> 
             topic,
             notification,
             addresses.recipients.list_all_addresses(),
-            operator_context.clock.now(),
+            context.clock.now(),
         ),
         close=partial(senders.shutdown, wait=False, cancel_futures=True),
     )

@@ -12,8 +12,8 @@ from countersign.rbac.access_review import AccessReviewClient
 from countersign.rbac.assess import PostureContext
 
 
-def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
-    settings = operator_context.settings
+def extend_operator(context: OperatorContext, _: AdmissionCompiler) -> OperatorExtension:
+    settings = context.settings
 
     def build_posture_context(snapshot: Snapshot) -> PostureContext:
         return PostureContext(
@@ -28,16 +28,12 @@ def extend_operator(operator_context: OperatorContext, _: AdmissionCompiler) -> 
         )
 
     postures = PostureReconciler(
-        operator_context.state,
-        operator_context.rbac,
-        AccessReviewClient(operator_context.api),
-        PostureOutputs(
-            operator_context.statuses, operator_context.event_recorder, operator_context.metrics
-        ),
-        operator_context.clock,
+        context.state,
+        context.rbac,
+        AccessReviewClient(context.api),
+        PostureOutputs(context.statuses, context.event_recorder, context.metrics),
+        context.clock,
         build_posture_context,
     )
-    operator_context.watches.add_listener(
-        get_collection_path("agentidentities"), lambda *_: postures.wake()
-    )
+    context.watches.add_listener(get_collection_path("agentidentities"), lambda *_: postures.wake())
     return OperatorExtension(task=postures.run)

@@ -17,49 +17,47 @@ from countersign.operator.protection.compile import AdmissionCompiler
 
 
 def add_undo_to_operator(
-    operator_context: OperatorContext, admission_compiler: AdmissionCompiler
+    context: OperatorContext, admission_compiler: AdmissionCompiler
 ) -> OperatorExtension:
-    settings = operator_context.settings
+    settings = context.settings
     objects = RetentionStore(
-        operator_context.api,
-        operator_context.watches,
+        context.api,
+        context.watches,
         namespace=settings.namespace,
-        wake=operator_context.woken.set,
+        wake=context.woken.set,
     )
     pruner = HistoryPruneReconciler(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.watches,
+        context.api,
+        context.clock,
+        context.watches,
         objects,
-        operator_context.metrics.set_history_shares,
+        context.metrics.set_history_shares,
         namespace=settings.namespace,
         size=settings.history_mib * 2**20,
     )
-    operator_context.watches.add_listener(
-        pruner.path, pruner.handle_config_map_event, metadata=True
-    )
+    context.watches.add_listener(pruner.path, pruner.handle_config_map_event, metadata=True)
     webhook_reconciler = HistoryWebhookReconciler(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.watches,
+        context.api,
+        context.clock,
+        context.watches,
         objects,
         get_cluster_config=lambda: admission_compiler.cluster_config,
-        wake=operator_context.woken.set,
+        wake=context.woken.set,
         deleted_at=pruner.get_deletion_time,
         enabled=settings.history,
     )
     health = HistoryHealthReconciler(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.statuses,
-        operator_context.metrics.set_history_unwritable,
+        context.api,
+        context.clock,
+        context.statuses,
+        context.metrics.set_history_unwritable,
         namespace=settings.namespace,
         get_webhook_error=webhook_reconciler.get_lasting_error,
         enabled=settings.history,
     )
     losses = LossReportReconciler(
-        operator_context.clock,
-        operator_context.statuses,
+        context.clock,
+        context.statuses,
         objects,
         entries=pruner.fetch_namespace_history_entries,
         failed_at=lambda: health.failed_at,
@@ -72,21 +70,17 @@ def add_undo_to_operator(
         health.get_write_error,
     )
     advance = AdvanceRetentionReconciler(
-        operator_context.clock,
+        context.clock,
         objects,
-        LabelCache(operator_context.watches, operator_context.woken.set),
-        ReleasedVolumeRecorder(
-            operator_context.live, objects, pruner.fetch_namespace_history_entries
-        ),
-        AdvanceRetentionReporter(
-            operator_context.statuses, operator_context.metrics.set_released_volumes
-        ),
+        LabelCache(context.watches, context.woken.set),
+        ReleasedVolumeRecorder(context.live, objects, pruner.fetch_namespace_history_entries),
+        AdvanceRetentionReporter(context.statuses, context.metrics.set_released_volumes),
     )
     retention = RetentionReconciler(
-        operator_context.api,
-        operator_context.clock,
-        operator_context.live,
-        operator_context.statuses,
+        context.api,
+        context.clock,
+        context.live,
+        context.statuses,
         objects,
         history,
         advance=advance,
@@ -95,5 +89,5 @@ def add_undo_to_operator(
         before_requests=(health,),
         after_requests=(webhook_reconciler, retention, losses, pruner),
         retainer=retention,
-        label_history=RecordedLabelWrites(operator_context.api, namespace=settings.namespace),
+        label_history=RecordedLabelWrites(context.api, namespace=settings.namespace),
     )

@@ -384,7 +384,7 @@ class ChangeRequestReconciler:
     async def _retain_data_before_marking_approved(
         self,
         request: ChangeRequest,
-        request_state: RequestState,
+        state: RequestState,
         request_outcome: RequestOutcome,
         impact: JsonObject,
         snapshot: Snapshot,
@@ -398,10 +398,10 @@ class ChangeRequestReconciler:
         """
         retention, usable_until = (
             read_retention_from_status(impact),
-            request_state.tally.usable_until,
+            state.tally.usable_until,
         )
         if request_outcome.outcome is Outcome.APPROVED and usable_until is not None:
-            signed = list_approvers(request, request_state, snapshot)
+            signed = list_approvers(request, state, snapshot)
             try:
                 retention = await self._retention.retain_data_of_approved_deletion(
                     request, signed, usable_until, snapshot, retention, is_promised=is_promised
@@ -468,7 +468,7 @@ class ChangeRequestReconciler:
     async def _check_if_change_was_executed(
         self,
         request: ChangeRequest,
-        request_state: RequestState,
+        state: RequestState,
         snapshot: Snapshot,
         now: datetime,
     ) -> TargetObservation:
@@ -484,7 +484,7 @@ class ChangeRequestReconciler:
             and written >= request.meta.created
         ):
             return TargetObservation(done=True)
-        if not self._needs_uncached_read_of_target(request, request_state, snapshot, now):
+        if not self._needs_uncached_read_of_target(request, state, snapshot, now):
             return TargetObservation()
         self._last_live_read[request.meta.name] = (now, True)
         try:
@@ -498,7 +498,7 @@ class ChangeRequestReconciler:
     def _needs_uncached_read_of_target(
         self,
         request: ChangeRequest,
-        request_state: RequestState,
+        state: RequestState,
         snapshot: Snapshot,
         now: datetime,
     ) -> bool:
@@ -515,7 +515,7 @@ class ChangeRequestReconciler:
         )
         return now - last >= (
             _POLL_INTERVAL_APPROVED
-            if request_state.tally.quorum_at is not None and readable
+            if state.tally.quorum_at is not None and readable
             else _POLL_INTERVAL
         )
 

@@ -114,17 +114,15 @@ def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: Change
 
 
 def list_approvers(
-    request: ChangeRequest, request_state: RequestState, snapshot: Snapshot
+    request: ChangeRequest, state: RequestState, snapshot: Snapshot
 ) -> tuple[str, ...]:
     """The reviewers who approved the request, if they reached the quorum.
 
     After the change is executed, this does not depend on their current keys.
     """
-    if request_state.tally.quorum_at is not None:
+    if state.tally.quorum_at is not None:
         return tuple(
-            dict.fromkeys(
-                vote.reviewer for vote in request_state.tally.approvals_and_self_confirmation
-            )
+            dict.fromkeys(vote.reviewer for vote in state.tally.approvals_and_self_confirmation)
         )
     if not was_approved(request, snapshot):
         return ()
@@ -140,7 +138,7 @@ def list_approvers(
 
 
 def determine_change_request_outcome(
-    request_state: RequestState,
+    state: RequestState,
     target_observation: TargetObservation,
     request: ChangeRequest,
     approvers: tuple[str, ...],
@@ -157,13 +155,13 @@ def determine_change_request_outcome(
 
     `why_approval_unneeded` says why it no longer needs approval, or is "".
     """
-    if target_observation.done and approvers and request_state.phase is not RequestPhase.REJECTED:
+    if target_observation.done and approvers and state.phase is not RequestPhase.REJECTED:
         return RequestOutcome(
             Outcome.EXECUTED, f"Approved by {join_names_with_and(approvers)}, and executed."
         )
-    if target_observation.gone and request_state.phase is not RequestPhase.REJECTED:
+    if target_observation.gone and state.phase is not RequestPhase.REJECTED:
         return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
-    match request_state.phase:
+    match state.phase:
         case RequestPhase.PENDING if why_approval_unneeded:
             return RequestOutcome(
                 Outcome.EXPIRED,
@@ -177,7 +175,7 @@ def determine_change_request_outcome(
                 REASON_TARGET_CHANGED,
             )
         case RequestPhase.PENDING:
-            tally = request_state.tally
+            tally = state.tally
             if tally.confirmer:
                 return RequestOutcome(
                     Outcome.PENDING,
@@ -189,32 +187,30 @@ def determine_change_request_outcome(
             )
             return RequestOutcome(
                 Outcome.PENDING,
-                f"Waiting for {missing}{_format_environments_lacking_approvals(request_state)}.{passed_over}",
+                f"Waiting for {missing}{_format_environments_lacking_approvals(state)}.{passed_over}",
             )
         case RequestPhase.USABLE:
-            until = request_state.tally.usable_until
+            until = state.tally.usable_until
             assert until is not None
-            verb = "confirmed it" if request_state.tally.confirmation else "approved"
+            verb = "confirmed it" if state.tally.confirmation else "approved"
             return RequestOutcome(
                 Outcome.APPROVED,
                 f"{join_names_with_and(approvers)} {verb}. The requester can now run the same command again, until {format_time(until)}.",
             )
         case RequestPhase.REJECTED:
-            rejection = request_state.tally.rejection
+            rejection = state.tally.rejection
             assert rejection is not None
             return RequestOutcome(
                 Outcome.REJECTED,
                 f"{rejection.reviewer} rejected it: {_quote_comment(rejection.comment) or 'no comment'}",
             )
         case RequestPhase.ENDED:
-            return RequestOutcome(
-                Outcome.EXPIRED, f"{request_state.why[:1].upper()}{request_state.why[1:]}."
-            )
+            return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
 
 
-def _format_environments_lacking_approvals(request_state: RequestState) -> str:
+def _format_environments_lacking_approvals(state: RequestState) -> str:
     """List the environments that still lack approvals, if the request has several environments."""
-    tallies = request_state.tally.environments
+    tallies = state.tally.environments
     waiting = [
         f"{each.environment} {len(each.votes)} of {each.required}"
         for each in tallies
@@ -239,11 +235,11 @@ def _quote_comment(comment: str) -> str:
 
 def build_change_request_status_update(
     request: ChangeRequest,
-    request_state: RequestState,
+    state: RequestState,
     request_outcome: RequestOutcome,
     impact: JsonObject,
 ) -> StatusReport:
-    tally = request_state.tally
+    tally = state.tally
     fields: dict[str, Any] = {
         "outcome": request_outcome.outcome.value,
         "message": request_outcome.message,
@@ -290,13 +286,13 @@ def _format_approval_count(counted_approvals: ApprovalTally) -> str:
 
 
 def build_approval_status_updates(
-    request: ChangeRequest, request_state: RequestState, snapshot: Snapshot
+    request: ChangeRequest, state: RequestState, snapshot: Snapshot
 ) -> Iterable[StatusReport]:
     for approval in snapshot.approvals.get(request.meta.name, ()):
         yield StatusReport(
             "approvals",
             approval.meta,
-            (_build_approval_counted_condition(approval, request_state.tally),),
+            (_build_approval_counted_condition(approval, state.tally),),
         )
 
 

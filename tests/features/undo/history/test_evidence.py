@@ -42,7 +42,7 @@ def test_update_that_failed_on_a_stale_version_does_not_hide_successful_updates_
     found = plan_undo_step(
         build_object(3, **both), (first, second["spec"]), (first, {"a": 0, "b": 1}), (second, both)
     )
-    assert [each.entry.name for each in found.load_changes] == ["change-0", "change-2"]
+    assert [each.entry.name for each in found.changes] == ["change-0", "change-2"]
     assert (found.wanted["spec"], found.left) == (first["spec"], "")
 
 

@@ -86,26 +86,24 @@ class HistoryFilter(NamedTuple):
     namespace: str = ""
     names: Sequence[str] = ()
 
-    def matches_entry(self, history_entry: HistoryEntry) -> bool:
+    def matches_entry(self, entry: HistoryEntry) -> bool:
         return (
-            self.by.casefold() in ("", *history_entry.agents, history_entry.username.casefold())
-            and (self.since is None or history_entry.at >= self.since)
-            and self.namespace in ("", history_entry.place.effective_namespace)
-            and (
-                not self.names or any(self.matches_name(name, history_entry) for name in self.names)
-            )
+            self.by.casefold() in ("", *entry.agents, entry.username.casefold())
+            and (self.since is None or entry.at >= self.since)
+            and self.namespace in ("", entry.place.effective_namespace)
+            and (not self.names or any(self.matches_name(name, entry) for name in self.names))
         )
 
-    def matches_name(self, name: str, history_entry: HistoryEntry) -> bool:
+    def matches_name(self, name: str, entry: HistoryEntry) -> bool:
         return (
             name
             in (
-                history_entry.name,
-                history_entry.name.removeprefix("change-"),
-                history_entry.place.namespaced_name,
+                entry.name,
+                entry.name.removeprefix("change-"),
+                entry.place.namespaced_name,
             )
-            or f"{self.namespace}/{name}" == history_entry.place.namespaced_name
-            or is_name_of_object(name, history_entry.place)
+            or f"{self.namespace}/{name}" == entry.place.namespaced_name
+            or is_name_of_object(name, entry.place)
         )
 
 
@@ -212,8 +210,8 @@ class HistoryStore:
         names = format_truncated_list(sorted(self._invalid), _MAX_LISTED)
         return f"Warning: these history entries are not valid, and are ignored: {names}. To read one, run: kubectl -n {self.namespace} get configmap NAME -o yaml"
 
-    def get_entry_label(self, history_entry: HistoryEntry, key: str) -> str:
-        return get_string(self._metadata.get(history_entry.name), "labels", key)
+    def get_entry_label(self, entry: HistoryEntry, key: str) -> str:
+        return get_string(self._metadata.get(entry.name), "labels", key)
 
     def get_recorded_environments(self, changes: Sequence[RecordedChange]) -> str:
         known = (self._metadata.get(each.entry.name) for each in changes)
@@ -382,10 +380,10 @@ class HistoryStore:
             return {}
 
 
-def _build_admission_request_key(history_entry: HistoryEntry) -> tuple[str, ...]:
+def _build_admission_request_key(entry: HistoryEntry) -> tuple[str, ...]:
     return (
-        history_entry.uid,
-        history_entry.operation,
-        history_entry.based_on,
-        history_entry.username,
+        entry.uid,
+        entry.operation,
+        entry.based_on,
+        entry.username,
     )

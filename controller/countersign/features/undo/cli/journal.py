@@ -130,23 +130,21 @@ class UndoJournal:
         self, location: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
     ) -> HistoryEntry:
         now = SystemClock().now()
-        spans = (
-            each.entry.until - each.entry.at for step in undo_steps for each in step.load_changes
-        )
+        spans = (each.entry.until - each.entry.at for step in undo_steps for each in step.changes)
         until = now + max([_MIN_RETENTION, *spans])
         return HistoryEntry(generate_entry_name(), now, until, operation, location, size=size)
 
     def _build_entry_config_map(
-        self, history_entry: HistoryEntry, step: UndoStep, compressed_body: bytes
+        self, entry: HistoryEntry, step: UndoStep, compressed_body: bytes
     ) -> Json:
         made = build_entry_config_map(
-            history_entry,
+            entry,
             compressed_body,
-            self._store.get_recorded_environments(step.load_changes),
+            self._store.get_recorded_environments(step.changes),
             {},
         )
         made["metadata"]["labels"][LABEL_RUN] = self.name
-        if any(each.entry.username == history_entry.username for each in step.load_changes):
+        if any(each.entry.username == entry.username for each in step.changes):
             made["metadata"]["labels"][LABEL_OWN] = "true"
         return made
 

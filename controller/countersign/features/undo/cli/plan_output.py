@@ -105,7 +105,7 @@ def describe_who_approved_undone_changes(
     requests = list_executed_requests(cluster) if reverts else []
     return {
         step.place: describe_who_approved_changes(
-            [each.entry for each in step.load_changes], deletion_records, requests
+            [each.entry for each in step.changes], deletion_records, requests
         )
         for step in writing
     }

@@ -65,7 +65,7 @@ def find_privileged_steps(
     inventory = [each for record in deletions for each in parse_inventory(record.inventory)]
     found = {}
     for step in steps:
-        if step.load_changes and all(each.is_from_operator for each in step.load_changes):
+        if step.changes and all(each.is_from_operator for each in step.changes):
             continue
         try:
             if is_object_listed_in_inventory(inventory, step.place, step.wanted):

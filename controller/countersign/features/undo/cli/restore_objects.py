@@ -161,7 +161,7 @@ class ObjectRestorer:
             [
                 (step._replace(live={}), CREATE, written)
                 for step, written in self._written
-                if step.load_changes and self._is_created_by_undo(step, written)
+                if step.changes and self._is_created_by_undo(step, written)
             ]
         )
         if self._written:
@@ -177,11 +177,9 @@ class ObjectRestorer:
             )
         return get_uid(written_object) != get_uid(step.live)
 
-    def report_restore_failure(self, object_location: ObjectLocation, reason: str) -> None:
-        self.failed.add(object_location)
-        self._terminal.print_line(
-            style_red(f"Not restored: {object_location.display_name}."), f" {reason}"
-        )
+    def report_restore_failure(self, place: ObjectLocation, reason: str) -> None:
+        self.failed.add(place)
+        self._terminal.print_line(style_red(f"Not restored: {place.display_name}."), f" {reason}")
 
     def back_up_and_delete(self, step: UndoStep) -> None:
         """Records the live object in the history, and deletes it. Raises KubectlError."""
@@ -244,10 +242,10 @@ class ObjectRestorer:
         except KubectlError as error:
             self.report_restore_failure(step.place, str(error))
             return
-        if not step.load_changes:
+        if not step.changes:
             return
         again = plan_undo_step(
-            step.load_changes, live, created=step.action is UndoAction.DELETE, replace=self._replace
+            step.changes, live, created=step.action is UndoAction.DELETE, replace=self._replace
         )
         if step.action is UndoAction.RESTORE:
             self._uids[get_uid(step.wanted)] = get_uid(live)
@@ -298,14 +296,14 @@ class ObjectRestorer:
                 return self._create_service_with_new_addresses(step.place, made)
             raise
 
-    def _post_object(self, object_location: ObjectLocation, document: JsonObject) -> JsonObject:
+    def _post_object(self, place: ObjectLocation, document: JsonObject) -> JsonObject:
         answer: JsonObject = self._cluster.send_raw_request(
-            "create", object_location.collection_path + _FIELD_MANAGER_QUERY, document
+            "create", place.collection_path + _FIELD_MANAGER_QUERY, document
         )
         return answer
 
     def _create_service_with_new_addresses(
-        self, object_location: ObjectLocation, service: JsonObject
+        self, place: ObjectLocation, service: JsonObject
     ) -> JsonObject:
         """Creates a Service whose old cluster IP or node ports now belong to other Services.
 
@@ -322,15 +320,13 @@ class ObjectRestorer:
             ("a new cluster IP and new node ports", address | ports),
         ):
             try:
-                made = self._post_object(
-                    object_location, {**service, "spec": {**service["spec"], **changed}}
-                )
+                made = self._post_object(place, {**service, "spec": {**service["spec"], **changed}})
             except KubectlError as error:
                 if _ALREADY_ALLOCATED not in error.answer:
                     raise
             else:
                 self._terminal.print_line(
-                    f"Service {object_location.namespaced_name} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
+                    f"Service {place.namespaced_name} was restored with {what}, because another Service now uses the original. Update any client that has the original hard-coded."
                 )
                 return made
         raise KubectlError(
@@ -367,7 +363,7 @@ class ObjectRestorer:
             if (uid := self._find_owner_uid(step.place, each))
         ]
 
-    def _find_owner_uid(self, object_location: ObjectLocation, reference: JsonObject) -> str:
+    def _find_owner_uid(self, place: ObjectLocation, reference: JsonObject) -> str:
         if (old := get_string(reference, "uid")) not in self._uids:
             kind = f"{get_string(reference, 'kind')}.{get_string(reference, 'apiVersion').rpartition('/')[0]}".rstrip(
                 "."
@@ -375,7 +371,7 @@ class ObjectRestorer:
             try:
                 found = self._cluster.run_text(
                     "get",
-                    f"--namespace={object_location.namespace}",
+                    f"--namespace={place.namespace}",
                     "-o=jsonpath={.metadata.uid}",
                     "--",
                     kind,
@@ -396,7 +392,7 @@ class ObjectRestorer:
 
         def set_old_field_managers(live_object: Json) -> Json:
             known = [*get_list(live_object, "metadata", "managedFields")]
-            earlier = [get_list(each.body, "managedFields") for each in step.load_changes]
+            earlier = [get_list(each.body, "managedFields") for each in step.changes]
             known = restore_field_managers(known, earlier, UNDO_FIELD_MANAGER)
             if _recreates_deleted_object(step):
                 known += [
@@ -444,7 +440,7 @@ class ObjectRestorer:
 
     def _update_with_retry(
         self,
-        object_location: ObjectLocation,
+        place: ObjectLocation,
         live_object: JsonObject,
         mutate: Callable[[Json], JsonObject],
         subresource: str = "",
@@ -458,13 +454,13 @@ class ObjectRestorer:
             try:
                 answer: JsonObject = self._cluster.send_raw_request(
                     "replace",
-                    object_location.api_path + subresource + _FIELD_MANAGER_QUERY,
+                    place.api_path + subresource + _FIELD_MANAGER_QUERY,
                     mutate(deepcopy(dict(live_object))),
                 )
             except KubectlError as error:
                 if not error.is_conflict:
                     raise
-                live_object = self._cluster.send_raw_request("get", object_location.api_path)
+                live_object = self._cluster.send_raw_request("get", place.api_path)
             else:
                 return answer
         raise KubectlError(

@@ -171,7 +171,7 @@ def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
                 "it still exists after its deletion. Run the same command again"
             )
         return step._replace(action=UndoAction.NOTHING, left="")
-    after = plan_undo_step(step.load_changes, found)
+    after = plan_undo_step(step.changes, found)
     is_created = step.action is UndoAction.RESTORE and after.action is UndoAction.DIFFERS
     if is_created and has_all_wanted_fields(step.place, step.wanted, found):
         action = UndoAction.STAYS if step.left else UndoAction.NOTHING
@@ -476,7 +476,7 @@ class UndoRun:
         older = set()
         for step in steps:
             if step.action in _COMING and step.place.namespace == get_name(namespace):
-                entry = step.load_changes[-1].entry
+                entry = step.changes[-1].entry
                 old_uid = entry.namespace_uid or targets.get(entry.name)
                 if old_uid != uid if old_uid else created > entry.at:
                     older.add(step.place)

@@ -174,7 +174,7 @@ def expand_to_whole_helm_upgrades(
     selected: dict[str, set[str]] = {}
     times = []
     for step in (each for each in steps if each.release):
-        for change in step.load_changes:
+        for change in step.changes:
             selected.setdefault(step.release, set()).add(change.entry.name)
             times.append(change.entry.at)
     if not selected:

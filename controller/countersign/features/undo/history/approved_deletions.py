@@ -24,10 +24,8 @@ class ApprovedDeletionScope(NamedTuple):
     unused: bool
     promised: bool = True
 
-    def involves_deleted_object(self, history_entry: HistoryEntry) -> bool:
-        return not self.uids.isdisjoint(
-            (history_entry.uid, history_entry.namespace_uid, *history_entry.owners)
-        )
+    def involves_deleted_object(self, entry: HistoryEntry) -> bool:
+        return not self.uids.isdisjoint((entry.uid, entry.namespace_uid, *entry.owners))
 
     def includes_history_entry(self, entry: HistoryEntry) -> bool:
         if (

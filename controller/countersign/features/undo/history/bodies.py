@@ -21,7 +21,7 @@ from countersign.kube.document import Json, JsonObject, get_list, get_mapping
 
 def build_history_entry_body(
     operation: str,
-    object_location: ObjectLocation,
+    place: ObjectLocation,
     old_object: JsonObject,
     new_object: JsonObject,
     *,
@@ -46,7 +46,7 @@ def build_history_entry_body(
         return {"fields": fields, "subresource": subresource} if fields else None
     if not (
         fields := diff_fields(
-            old_object, new_object, omit_new_values=object_location.qualified_resource == "secrets"
+            old_object, new_object, omit_new_values=place.qualified_resource == "secrets"
         )
     ):
         return None

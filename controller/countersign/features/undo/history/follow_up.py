@@ -135,7 +135,7 @@ class FollowUpDenier:
     async def _find_block_on_pod_eviction(
         self,
         request: Request,
-        object_location: ObjectLocation,
+        place: ObjectLocation,
         blocks_by_namespace: Mapping[str, FollowUpBlock],
     ) -> FollowUpBlock | None:
         """Return the restriction that applies to the eviction of a pod, or None.
@@ -144,7 +144,7 @@ class FollowUpDenier:
         after its cordon was denied.
         """
         try:
-            pod = await self._api.get(object_location.api_path)
+            pod = await self._api.get(place.api_path)
         except NotFoundError:
             return None
         return await self._find_block_on_namespaced_deletion(

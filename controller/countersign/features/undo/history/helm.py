@@ -67,7 +67,7 @@ def identify_release(step: UndoStep) -> UndoStep:
     """
     release, revision = parse_record_name(step.place)
     if revision:
-        copies = [get_mapping(each.body, "object") for each in step.load_changes]
+        copies = [get_mapping(each.body, "object") for each in step.changes]
         known = next(filter(None, [step.live, *copies]), None)
         if known is None or is_release_record(step.place, known):
             return step._replace(release=release, revision=revision)
@@ -134,7 +134,7 @@ def select_new_records(steps: Iterable[UndoStep]) -> list[UndoStep]:
     return [
         each
         for each in steps
-        if each.revision and each.load_changes and each.load_changes[0].entry.operation == CREATE
+        if each.revision and each.changes and each.changes[0].entry.operation == CREATE
     ]
 
 
@@ -167,7 +167,7 @@ def adjust_steps_for_release(
 
 
 def _has_later_revision(own: Sequence[UndoStep], live_records: Iterable[JsonObject]) -> bool:
-    uids = {each.load_changes[0].entry.uid for each in own}
+    uids = {each.changes[0].entry.uid for each in own}
     first = min(each.revision for each in own)
     for document in live_records:
         place = own[0].place._replace(name=get_name(document))

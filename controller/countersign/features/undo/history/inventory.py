@@ -43,22 +43,20 @@ class InventoryItem(NamedTuple):
     digest: str
 
 
-def compute_contents_digest(object_location: ObjectLocation, document: JsonObject) -> str:
+def compute_contents_digest(place: ObjectLocation, document: JsonObject) -> str:
     """Return the digest of the manifest that `undo` would create.
 
     Deletion records store it, so it must never change for a given object.
     """
-    made = build_restore_manifest(object_location, document)
+    made = build_restore_manifest(place, document)
     metadata = {
         member: get_string_map(made, "metadata", member) for member in ("labels", "annotations")
     }
     return compute_digest({**strip_metadata_and_status(made), "metadata": metadata})
 
 
-def build_inventory_item(object_location: ObjectLocation, document: JsonObject) -> InventoryItem:
-    return InventoryItem(
-        object_location, get_uid(document), compute_contents_digest(object_location, document)
-    )
+def build_inventory_item(place: ObjectLocation, document: JsonObject) -> InventoryItem:
+    return InventoryItem(place, get_uid(document), compute_contents_digest(place, document))
 
 
 def render_inventory(inventory: Iterable[InventoryItem]) -> str:
@@ -92,14 +90,14 @@ def parse_inventory(serialized: str) -> list[InventoryItem]:
 
 
 def is_object_listed_in_inventory(
-    inventory: Iterable[InventoryItem], object_location: ObjectLocation, document: JsonObject
+    inventory: Iterable[InventoryItem], place: ObjectLocation, document: JsonObject
 ) -> bool:
     """Whether the operator saw an object with exactly these contents at this location.
 
     A matching name or UID proves nothing.
     """
-    digests = [each.digest for each in inventory if each.place == object_location]
-    return bool(digests) and compute_contents_digest(object_location, document) in digests
+    digests = [each.digest for each in inventory if each.place == place]
+    return bool(digests) and compute_contents_digest(place, document) in digests
 
 
 def find_objects_missing_from_history(

@@ -66,52 +66,47 @@ def is_custom_resource_group(group: str) -> bool:
     return "." in group and not group.endswith(".k8s.io")
 
 
-def would_creation_start_backup_or_job(object_location: ObjectLocation) -> bool:
+def would_creation_start_backup_or_job(place: ObjectLocation) -> bool:
     """Whether creating the object would start a backup, a restore or another run."""
-    is_named_so = re.search(
-        r"(restore|backup)(session|job|run|request)?s$", object_location.resource
-    )
+    is_named_so = re.search(r"(restore|backup)(session|job|run|request)?s$", place.resource)
     return (
-        object_location.qualified_resource in RUN_ONCE
-        or object_location.qualified_resource == "certificaterequests.cert-manager.io"
-        or object_location.group == "acme.cert-manager.io"
+        place.qualified_resource in RUN_ONCE
+        or place.qualified_resource == "certificaterequests.cert-manager.io"
+        or place.group == "acme.cert-manager.io"
         or (
-            is_custom_resource_group(object_location.group)
+            is_custom_resource_group(place.group)
             and bool(is_named_so)
-            and "schedul" not in object_location.resource
+            and "schedul" not in place.resource
         )
     )
 
 
-def must_store_history_in_secret(object_location: ObjectLocation) -> bool:
+def must_store_history_in_secret(place: ObjectLocation) -> bool:
     """Whether the entry's body must be stored in a Secret.
 
     This also applies to custom resources, since they may contain passwords too.
     """
-    return (
-        object_location.qualified_resource == "secrets"
-        or object_location.group not in _UNSEALED_GROUPS
-    )
+    return place.qualified_resource == "secrets" or place.group not in _UNSEALED_GROUPS
 
 
-def is_ephemeral_object(object_location: ObjectLocation, document: JsonObject) -> bool:
+def is_ephemeral_object(place: ObjectLocation, document: JsonObject) -> bool:
     """Whether the cluster recreates the object by itself, or nobody would want it restored."""
     owners = get_list(document, "metadata", "ownerReferences")
-    if object_location.group in UNSEEN_GROUPS or (
-        not object_location.group and object_location.resource not in RECORDED_CORE_RESOURCES
+    if place.group in UNSEEN_GROUPS or (
+        not place.group and place.resource not in RECORDED_CORE_RESOURCES
     ):
         return True
-    if object_location.qualified_resource == "endpoints":
+    if place.qualified_resource == "endpoints":
         return "endpoints.kubernetes.io/managed-by" in get_string_map(
             document, "metadata", "labels"
         )
-    if object_location.qualified_resource == "configmaps" and object_location.name in (
+    if place.qualified_resource == "configmaps" and place.name in (
         "kube-root-ca.crt",
         "openshift-service-ca.crt",
     ):
         return True
-    if object_location.qualified_resource in _RECREATED_BY_CONTROLLERS:
+    if place.qualified_resource in _RECREATED_BY_CONTROLLERS:
         return any(owner.get("controller") for owner in owners)
-    return object_location.qualified_resource in _POD_OWNED_KINDS and any(
+    return place.qualified_resource in _POD_OWNED_KINDS and any(
         get_string(owner, "kind") == "Pod" for owner in owners
     )

@@ -62,5 +62,5 @@ class RecordedLabelWrites:
         return decompress_body(get_string(stored, "binaryData", BODY_KEY))
 
 
-def _build_write_with_unknown_labels(history_entry: HistoryEntry) -> LabelWrite:
-    return LabelWrite(history_entry.uid, history_entry.author, history_entry.at)
+def _build_write_with_unknown_labels(entry: HistoryEntry) -> LabelWrite:
+    return LabelWrite(entry.uid, entry.author, entry.at)

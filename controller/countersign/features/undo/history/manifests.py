@@ -38,7 +38,7 @@ _SET_BY_CLUSTER: Final = (
 """Prefixes of the labels and annotations that the cluster sets, which a restored object omits."""
 
 
-def build_restore_manifest(object_location: ObjectLocation, document: JsonObject) -> Json:
+def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
     """Build a manifest that recreates the object, without owners and finalizers.
 
     Only custom resources keep their status.
@@ -47,25 +47,23 @@ def build_restore_manifest(object_location: ObjectLocation, document: JsonObject
         {
             key: value
             for key, value in document.items()
-            if key != "status" or is_custom_resource_group(object_location.group)
+            if key != "status" or is_custom_resource_group(place.group)
         }
     )
     made["metadata"] = {
-        "name": object_location.name,
-        **({"namespace": object_location.namespace} if object_location.namespace else {}),
+        "name": place.name,
+        **({"namespace": place.namespace} if place.namespace else {}),
         **_copy_labels_and_annotations(document),
     }
-    if object_location.qualified_resource == "namespaces":
+    if place.qualified_resource == "namespaces":
         made.pop("spec", None)
     elif (
-        object_location.qualified_resource == "secrets"
+        place.qualified_resource == "secrets"
         and get_string(made, "type") == "kubernetes.io/service-account-token"
     ):
         # The old token became invalid when its Secret was deleted, and Kubernetes writes a new one.
         made.pop("data", None)
-    elif object_location.qualified_resource == "jobs.batch" and get_mapping(
-        made, "spec", "template"
-    ):
+    elif place.qualified_resource == "jobs.batch" and get_mapping(made, "spec", "template"):
         # restore the Job as suspended, or it would run a second time
         made["spec"]["suspend"] = True
         if not made["spec"].get("manualSelector"):

@@ -96,7 +96,7 @@ class UndoStep(NamedTuple):
     """What `undo` does to one object.
 
     `wanted` is the object as it was before the changes, and `live` as it is now; each is empty if
-    there is none. `load_changes` are the selected changes that were stored. `left` says why the
+    there is none. `changes` are the selected changes that were stored. `left` says why the
     object will not be as before, or is "". `open_fields` are the fields that cannot be reverted.
     For a new object, `is_touched` means that it differs from what the changes made of it; for other
     objects, it has no meaning. `error` says why no step could be planned. `release` is the object's
@@ -105,7 +105,7 @@ class UndoStep(NamedTuple):
 
     action: UndoAction
     place: ObjectLocation
-    load_changes: Sequence[RecordedChange]
+    changes: Sequence[RecordedChange]
     wanted: JsonObject
     live: JsonObject
     note: str = ""
@@ -131,11 +131,11 @@ class UndoStep(NamedTuple):
                 for name in map(format_field_path, _list_unreverted_fields(each))
                 if name in self.open_fields
             ]
-            for each in self.load_changes
+            for each in self.changes
         }
         return {
             each.entry.name: found[each.entry.name]
-            for each in self.load_changes
+            for each in self.changes
             if each.entry.uid
             and not (each.undone and found[each.entry.name] == list(each.open_fields))
         }
@@ -306,7 +306,7 @@ def _plan_step(
 
 
 def _plan_update_undo(
-    object_location: ObjectLocation, desired_object: JsonObject, live_object: JsonObject
+    place: ObjectLocation, desired_object: JsonObject, live_object: JsonObject
 ) -> tuple[UndoAction, str]:
     paths = [
         each["path"] for each in diff_fields(desired_object, live_object, omit_new_values=True)
@@ -318,9 +318,7 @@ def _plan_update_undo(
         return UndoAction.CANNOT, f"Kubernetes could delete data if this were reverted: {fields}"
     if live_object.get("immutable") is True and any(path[0] != "metadata" for path in paths):
         return UndoAction.CANNOT, _IMMUTABLE
-    if object_location.qualified_resource == CLAIMS and any(
-        path[-1] == "storage" for path in paths
-    ):
+    if place.qualified_resource == CLAIMS and any(path[-1] == "storage" for path in paths):
         return UndoAction.CANNOT, _CANNOT_SHRINK
     if (
         get_string(live_object, "spec", "type")
@@ -362,9 +360,9 @@ def _list_ordinals(stateful_set: JsonObject) -> range:
 
 
 def _plan_creation_undo(
-    object_location: ObjectLocation, simulation: _UndoSimulation, *, created: bool
+    place: ObjectLocation, simulation: _UndoSimulation, *, created: bool
 ) -> tuple[UndoAction, str]:
-    if object_location.qualified_resource in DATA_HOLDING_KINDS:
+    if place.qualified_resource in DATA_HOLDING_KINDS:
         return (
             UndoAction.STAYS,
             "it is new, but may contain other people's data. Delete it yourself if you are sure",
@@ -382,13 +380,13 @@ def _plan_creation_undo(
 
 
 def _plan_deletion_undo(
-    object_location: ObjectLocation,
+    place: ObjectLocation,
     simulation: _UndoSimulation,
     live_object: JsonObject,
     *,
     replace: bool,
 ) -> tuple[UndoAction, str]:
-    if would_creation_start_backup_or_job(object_location):
+    if would_creation_start_backup_or_job(place):
         return (
             (UndoAction.NOTHING, "")
             if live_object
@@ -400,10 +398,8 @@ def _plan_deletion_undo(
         return UndoAction.RESTORE, {
             "jobs.batch": "restored as suspended, so that it does not run again",
             DEFINITIONS: "without its custom resources",
-        }.get(object_location.qualified_resource, simulation.lost)
-    old, new = (
-        _normalize_for_comparison(object_location, each) for each in (simulation.state, live_object)
-    )
+        }.get(place.qualified_resource, simulation.lost)
+    old, new = (_normalize_for_comparison(place, each) for each in (simulation.state, live_object))
     # ignore added labels and annotations, since controllers add their own
     for member in ("labels", "annotations"):
         for key in {*get_mapping(new, "metadata", member)} - {
@@ -413,37 +409,35 @@ def _plan_deletion_undo(
     fields = _describe_differences(old, new)
     # A controller can regenerate the objects that it owns, but not a password or a volume.
     is_derived = (
-        object_location.qualified_resource not in ("secrets", CLAIMS)
+        place.qualified_resource not in ("secrets", CLAIMS)
         and not simulation.is_new
         and all(
             any(owner.get("controller") for owner in get_list(each, "metadata", "ownerReferences"))
             for each in (simulation.state, live_object)
         )
     )
-    is_unbound = object_location.qualified_resource == CLAIMS and not get_string(
-        old, "spec", "volumeName"
-    )
+    is_unbound = place.qualified_resource == CLAIMS and not get_string(old, "spec", "volumeName")
     if (
         not fields
-        or object_location.qualified_resource == "namespaces"
+        or place.qualified_resource == "namespaces"
         or is_unbound
         or (is_derived and not replace)
     ):
         return UndoAction.NOTHING, ""
     # Kubernetes recreates the ServiceAccount `default` at once, without what people had added to
     # it.
-    is_bare = (object_location.qualified_resource, object_location.name) == (
+    is_bare = (place.qualified_resource, place.name) == (
         "serviceaccounts",
         "default",
     ) and not (
         strip_metadata_and_status(live_object)
         or get_mapping(live_object, "metadata", "annotations")
     )
-    is_agents = simulation.is_untouched and object_location.qualified_resource not in (
+    is_agents = simulation.is_untouched and place.qualified_resource not in (
         *DATA_HOLDING_KINDS,
         "jobs.batch",
     )
-    can_back_up = replace and bool(object_location.namespace)
+    can_back_up = replace and bool(place.namespace)
     if not (can_back_up or is_bare or is_agents):
         return UndoAction.DIFFERS, fields
     if _drops_pvcs(simulation.state, live_object):
@@ -451,16 +445,16 @@ def _plan_deletion_undo(
     return UndoAction.REPLACE, fields
 
 
-def _normalize_for_comparison(object_location: ObjectLocation, document: JsonObject) -> Json:
+def _normalize_for_comparison(place: ObjectLocation, document: JsonObject) -> Json:
     """The object without the fields that always differ after it is recreated."""
-    if object_location.qualified_resource == CLAIMS:
+    if place.qualified_resource == CLAIMS:
         return {"spec": {"volumeName": get_string(document, "spec", "volumeName")}}
-    made = build_restore_manifest(object_location, document)
-    if object_location.qualified_resource == "jobs.batch":
+    made = build_restore_manifest(place, document)
+    if place.qualified_resource == "jobs.batch":
         return strip_metadata_and_status(made)
     for part in (
         (made.get("spec", {}), *get_list(made, "spec", "ports"))
-        if object_location.qualified_resource == "services"
+        if place.qualified_resource == "services"
         else ()
     ):
         for member in _ASSIGNED_SERVICE_FIELDS:
@@ -469,14 +463,11 @@ def _normalize_for_comparison(object_location: ObjectLocation, document: JsonObj
 
 
 def has_all_wanted_fields(
-    object_location: ObjectLocation, desired_object: JsonObject, live_object: JsonObject
+    place: ObjectLocation, desired_object: JsonObject, live_object: JsonObject
 ) -> bool:
     """Whether the live object differs at most by additions, such as defaults."""
     fields = diff_fields(
-        *(
-            _normalize_for_comparison(object_location, each)
-            for each in (desired_object, live_object)
-        ),
+        *(_normalize_for_comparison(place, each) for each in (desired_object, live_object)),
         omit_new_values=True,
     )
     return not any("old" in each for each in fields)
