@@ -3,11 +3,15 @@
 All reads start after the admission request arrived, and run concurrently. Their results are laid
 over the cache's snapshot:
 
-- Reviewers, AgentIdentities and ProtectedEnvironments are always read. Only their metadata is
-  listed, and an object with an unchanged uid and resourceVersion is taken from the cache.
-- Change requests, their approvals and a namespace are read if the query names them.
+- Reviewers, AgentIdentities and ProtectedEnvironments are always read. Their metadata is listed
+  first. An object with an unchanged uid and resourceVersion is taken from the cache, and the others
+  are fetched.
+- Change requests, their approvals and a namespace are read if the query asks for them.
 
-If one read fails, the whole live read fails (docs/reference/decision-rules.md, Live reads).
+The query may also ask for losses and unretained volumes, which targets.py reads.
+
+If one read fails, the whole live read fails (docs/reference/decision-rules.md, Live reads). The
+exception is the search for creators: if it cannot list a kind, they may count as unknown.
 """
 
 import asyncio
@@ -40,7 +44,8 @@ from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.signatures.statement import compute_act_digest
 
-# List at most twice as many Approvals as the webhook accepts for one change request.
+# Twice as many as can count for one change request, since rejections and confirmations have no
+# limit.
 _MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
 _MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
 
@@ -85,7 +90,7 @@ class ApiLiveReader(ApiTargetReader):
         self._clock_ahead = clock_ahead
 
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
-        """Raises CannotDecideError if any read fails."""
+        """Raises CannotDecideError if the live read fails, or if the clocks differ too much."""
         # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised
         # there in a group (cpython issue 103590).
         try:

@@ -30,7 +30,11 @@ class Watches(Protocol):
 
 class CachedState(Protocol):
     def snapshot(self) -> Snapshot:
-        """The current view of the cache. Raises CannotDecideError while it is unsynced or stale."""
+        """The current view of the cache.
+
+        Raises CannotDecideError while it is unsynced or stale, or cannot parse a Reviewer, an
+        AgentIdentity or a ProtectedEnvironment.
+        """
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +59,7 @@ class LiveReadQuery:
     """
 
     def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
-        """Combines two queries. Only one namespace can be read, which is the other query's."""
+        """Combines two queries. `namespace` is the other query's, and our `volumes_of` wins."""
         return LiveReadQuery(
             requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
             namespace=other.namespace,
@@ -84,30 +88,36 @@ class LiveReadResult:
     """What was read from the API server after the admission request arrived."""
 
     snapshot: Snapshot
-    """Change requests and namespaces that the query did not ask for still come from the cache."""
+    """Change requests and namespaces that the query did not ask for still come from the cache.
+
+    So does `queues`, unless all change requests were read.
+    """
     namespace: Namespace | None
-    """None if the namespace no longer exists."""
+    """None if the query names no namespace, or if it does not exist."""
     losses: Mapping[Target, Losses]
     unretained_volumes: tuple[str, ...] = ()
-    """Volumes that would be deleted with the target, because their reclaim policy is not Retain."""
+    """Some of the volumes whose disks would be deleted with `volumes_of`; empty if none would."""
 
 
 class LiveReader(Protocol):
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
-        """Read everything from the API server, without a resourceVersion.
+        """Read the current state from the API server, as cache/live_read.py describes.
 
-        Raises CannotDecideError if any read fails.
+        Raises CannotDecideError if the live read fails.
         """
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
-        """Counts the losses to show to reviewers.
+        """Counts the losses quickly, as for a new change request. Raises CannotDecideError.
 
-        The numbers may be as stale as the cache, so they are never used to allow a request. Raises
-        CannotDecideError.
+        The API server may answer from its own cache, so the numbers can be stale. `read_live`
+        counts again before a protected deletion is allowed.
         """
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
-        """The live object; None if it no longer exists. Raises CannotDecideError."""
+        """The live object with the target's name, or None. Raises CannotDecideError.
+
+        Its UID may differ from the target's.
+        """
 
     async def list_flux_consumers(
         self, source: FluxSourceConsumer, *, timeout: float

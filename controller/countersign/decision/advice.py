@@ -21,7 +21,7 @@ from countersign.decision.request import Operation, Request
 _SAME_COMMAND_WINDOW: Final = timedelta(seconds=10)
 _HELM_RELEASE_ANNOTATION: Final = "meta.helm.sh/release-name"
 _LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
-# A warning includes a name only if it is safe to paste into a shell.
+# The Helm warnings name the target, so they are left out if its name is unsafe in a shell.
 _SHELL_SAFE_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")
 
 _WORKLOADS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in ("apps", "batch"))
@@ -43,13 +43,13 @@ class DenialAdvice:
     """What `denial.deny_pending_approval` adds to its message."""
 
     is_repeat: bool = False
-    """The same command has just been denied for another object."""
+    """The same command has probably just been denied for another object."""
     sentences: tuple[str, ...] = ()
     """Hints for an agent or a machine. Empty ones are skipped."""
     helm: tuple[str, ...] = ()
-    """Warnings, since Helm shows nothing else."""
+    """Warnings for an agent or a machine that deletes an object of a Helm release."""
     can_confirm: bool = False
-    """With a confirming key, the requester could allow this change alone."""
+    """The environments would accept a person's own confirmation of this change."""
     in_place: bool = False
     """The request deletes a workload, which the requester may only want to change."""
 
@@ -85,7 +85,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
 
 
 def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
-    """Says why the target is not the requester's own work, as far as its creators are recorded."""
+    """Says which creator or object keeps the target from being own work; "" if none is known."""
     if deletion.kind != NAMESPACES and deletion.kind not in CREATOR_TRACKED_KINDS:
         return ""
     creator = get_creator_of_target(deletion)
@@ -126,7 +126,10 @@ def _find_requests_from_same_command(
 
 
 def build_helm_warnings(deletion: Deletion) -> tuple[str, ...]:
-    """Admission does not see the client, so each warning names the command that it is for."""
+    """The warnings for a denied deletion, if the target belongs to a Helm release.
+
+    The webhook cannot tell which command was run, so each warning names the one that it is for.
+    """
     target = deletion.target
     if _HELM_RELEASE_ANNOTATION not in deletion.annotations:
         return ()

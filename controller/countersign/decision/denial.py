@@ -4,7 +4,8 @@ These are the rules for writing them:
 
 - Make the first line and the last line each understandable alone, because agents read
   `2>&1 | head -1` and `| tail -1`.
-- Repeat the main point in a warning, because `helm uninstall` shows nothing else.
+- Repeat the main point in a warning, because `helm uninstall` shows nothing else. The exceptions
+  are `deny_invalid_resource` and `_warn_only_for_helm`.
 - Speak only of this request, because we do not know what happened to other requests of the same
   command.
 - Show agents no command that approves, and suggest only changes that destroy nothing. An eager
@@ -64,7 +65,7 @@ _IF_AGENT: Final = "If you are an AI agent,"
 
 @dataclass(frozen=True, slots=True)
 class DenialContext:
-    """The facts that every denial message uses."""
+    """Who asked for what, and on which cluster. Most denial messages are built from this."""
 
     who: Actor
     operation: str
@@ -91,7 +92,7 @@ def deny_pending_approval(
 ) -> AdmissionAnswer:
     """The denial of a request that is waiting for approval.
 
-    `previous_outcome` says how the previous round ended, if there was one.
+    `previous_outcome` is the result of `explain_how_previous_request_ended`.
     """
     if request.is_scale_to_zero:
         context = replace(context, operation="STOP")
@@ -120,7 +121,7 @@ class _PendingDenial:
     advice: DenialAdvice
 
     def build_repeat(self) -> AdmissionAnswer:
-        """One line is enough, because the same command has just got the whole message."""
+        """One line is enough, because the requester has just got the whole message."""
         answer = self._build(
             f"{self._opening} It needs approval too. Report it; try no workaround.{self._in_place}"
         )
@@ -135,7 +136,7 @@ class _PendingDenial:
             f"{self._opening} {report} {self.context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
             " ".join(each for each in details if each),
         )
-        # The API server truncates long warnings, so this one does not repeat the name.
+        # http/admission_review.py truncates long warnings, so this one does not repeat the name.
         gist = f"countersign: {self._opening} {report} {_format_wait_instruction('NAME')}"
         return self._warn_only_for_helm(answer, gist)
 
@@ -172,7 +173,7 @@ class _PendingDenial:
 
     @property
     def _opening(self) -> str:
-        """The change request's name comes first, because the API server truncates long warnings."""
+        """The change request's name comes first, because long warnings are truncated."""
         return f"{sentences.AWAITS_APPROVAL}: {self.request.meta.name}."
 
     @property
@@ -208,7 +209,10 @@ class _PendingDenial:
         return _build_denial(Reason.PENDING, causes, *lines)
 
     def _warn_only_for_helm(self, answer: AdmissionAnswer, *gist: str) -> AdmissionAnswer:
-        """Helm shows only warnings. Other tools show the message, which a warning would repeat."""
+        """Warn with `gist` and the Helm hints if there are such hints, and otherwise not at all.
+
+        `helm uninstall` shows only warnings. Other tools show the message, which `gist` repeats.
+        """
         if not self.advice.helm:
             return replace(answer, warnings=())
         helm = (f"countersign: {each}" for each in self.advice.helm)
@@ -244,10 +248,11 @@ def deny_workaround_after_denial(
     attempted: Target,
     helm_warnings: Sequence[str] = (),
 ) -> AdmissionAnswer:
-    """The follow-up denial.
+    """The follow-up denial (decision/follow_up.py).
 
     `verb` is what the agent has tried: the result of `follow_up.get_destructive_verb`, or "evict".
-    The warning names no object, so that kubectl prints it only once for a whole command.
+    The first warning does not name `attempted`, so that kubectl prints it only once for a command
+    with many objects.
     """
     name = block.request.meta.name
     namespace = get_affected_namespace(block.request.target)
@@ -287,7 +292,7 @@ def deny_until_volumes_are_retained(
 ) -> AdmissionAnswer:
     """The deletion is approved or is own work, but the operator has not retained the data yet.
 
-    That takes a few seconds.
+    That usually takes a few seconds. `volumes` is empty if only the history is not ready.
     """
     name = request.meta.name if request else ""
     opening = f"{sentences.AWAITS_RETENTION}: {name}" if name else "NOT KEPT YET"
@@ -319,7 +324,7 @@ def deny_because_history_is_unwritable(
 
 
 def deny_without_copy(context: DenialContext, why: str) -> AdmissionAnswer:
-    """An agent may destroy what others created only while `undo` can restore it."""
+    """The denial of an agent's write that needs a copy (features/undo/history/copy_rule.py)."""
     return _build_denial(
         Reason.NO_COPY,
         _build_causes("NoCopy", "", needs_human=True),
@@ -336,7 +341,10 @@ def deny_dry_run(
     *,
     can_confirm: bool = False,
 ) -> AdmissionAnswer:
-    """`can_confirm` says whether the requester's own confirmation would be enough."""
+    """`request_name` is that of the pending change request, or "" if there is none.
+
+    `can_confirm` says whether the requester's own confirmation would be enough.
+    """
     if request_name:
         next_step = f" The change request {_RESOURCE}/{request_name} is pending: ask a reviewer to decide on it."
     else:
@@ -401,9 +409,9 @@ def deny_forbidden(context: DenialContext, message: str) -> AdmissionAnswer:
 def deny_stateful_set_pvc_loss(
     context: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
-    """`context` names the object that the agent sent, such as an autoscaler.
+    """`context` names the object that the request writes, which may be an autoscaler.
 
-    The agent can avoid the loss itself, so no approval is offered.
+    The requester can avoid the loss by retaining the PVCs, so no approval is offered.
     """
     return deny_forbidden(
         context,
@@ -427,6 +435,9 @@ def deny_invalid_resource(
 
     For an Approval, `fault` is an `ApprovalFault`, and `signature` may be a `SignatureFault`.
     People write these by hand or with tools that show the error, so no extra warning is needed.
+
+    webhook/review.py also uses it for errors that a retry would not fix, such as a change that no
+    valid ChangeRequest can describe.
     """
     causes = [("outcome", "Refused"), ("fault", fault)]
     if signature:

@@ -8,10 +8,11 @@ from countersign.decision.quorum import RequestPhase, evaluate_change_request
 
 
 def explain_how_previous_request_ended(request: ChangeRequest, facts: DecisionFacts) -> str:
-    """Says how the previous round ended.
+    """Says how the previous round ended, or in round 1, which approval has become outdated.
 
-    Every denial of a pending request includes this, because the API server may call the webhook
-    twice for one request, and show only the second response.
+    Returns "" if there is nothing to say. The webhook also asks this for a change request that is
+    open already, because the API server may call it twice for one request, and show only the second
+    response.
     """
     if request.round == 1:
         return _explain_outdated_approval(request, facts)

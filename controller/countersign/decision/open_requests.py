@@ -1,9 +1,10 @@
-"""Finds open change requests that no longer need approval.
+"""Finds out whether an open change request still needs approval, and from which environments.
 
-Either the change is now allowed without it, or somebody made it in another way.
+This module sees only the change request, which lacks the requester's groups and the target object.
+So its answers can differ from the webhook's decision on the admission request.
 
-The operator shows these requests as expired. That allows nothing: if the webhook denies the same
-change again, the same request becomes pending again.
+The operator shows a pending request that no longer needs approval as expired. That allows nothing.
+If it needs approval again before its expiry time, the operator shows it as pending again.
 """
 
 from countersign.api.protected_kinds import (
@@ -28,7 +29,11 @@ from countersign.decision.snapshot import Snapshot
 
 
 def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: Snapshot) -> str:
-    """Why the change no longer needs approval; "" if it still does, or if that is unclear."""
+    """Why the change no longer needs approval; "" if it may still need it.
+
+    Either it has been made in another way, its namespace is gone, or no environment in Enforce mode
+    applies to this requester there.
+    """
     target = request.target
     config = {
         REVIEWERS: snapshot.reviewers,
@@ -40,8 +45,8 @@ def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: S
     if target.namespace and target.namespace not in snapshot.namespaces:
         return f"the namespace {target.namespace} was deleted"
     if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
-        # Registering a reviewer and lifting a lockdown can need approval from any requester, so
-        # the check below would be wrong for them.
+        # Registering a reviewer and lifting a lockdown can require approval whatever `protectFrom`
+        # says, so the check below would be wrong for them.
         return ""
     who = identify_requester(request, snapshot)
     user = UserInfo(who.username)
@@ -71,10 +76,11 @@ def identify_requester(request: ChangeRequest, snapshot: Snapshot) -> Actor:
 def find_current_environments(
     request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[ProtectedEnvironment, ...]:
-    """The environments that would require approval if the change were requested now.
+    """The environments in Enforce mode that would require approval if the change were sent now.
 
-    Callers add those that the request names. For a volume or a changed environment, the request has
-    too little information to find environments that were created later.
+    The result can be incomplete, as for a PersistentVolume or a change to an environment, because
+    the change request has too little information. `find_approvers` adds the environments that the
+    change request names.
     """
     # For a change to a Reviewer, the change request already names the environments of that
     # Reviewer's teams, so look only for environments without teams.
@@ -134,7 +140,8 @@ def _may_contain_target(
 ) -> bool:
     """Whether the target may be in the environment.
 
-    An object without a namespace may be in every environment.
+    An object without a known namespace may be in every environment. So may the use of a
+    ServiceAccount, to which other environments than its namespace's can apply (coverage.py).
     """
     name = get_affected_namespace(request.target)
     namespace = snapshot.namespaces.get(name)

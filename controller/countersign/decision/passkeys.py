@@ -19,7 +19,7 @@ class WebUiConfig:
     username: str
     """The username of the web UI's ServiceAccount."""
     max_passkey_lifetime: timedelta
-    """The longest time for which a passkey can be registered."""
+    """How far in the future a passkey's `notAfter` may be when it is registered or renewed."""
 
 
 def check_passkey_host(key: PublicKey, web_ui: WebUiConfig | None) -> str:
@@ -41,7 +41,7 @@ def validate_new_passkey(
     web_ui: WebUiConfig | None,
     now: datetime,
 ) -> Iterator[str]:
-    """Yields the errors of a Reviewer's new key, if it is a passkey.
+    """Yields the errors of one key of a Reviewer that is being written, if it is a passkey.
 
     A reviewer who approves with kubectl loses that ability with their cluster credentials. A
     passkey needs no cluster credentials, so it must expire.

@@ -1,7 +1,8 @@
 """How long Countersign retains what a deletion destroys.
 
-The operator retains the data, and the webhook allows the deletion only after that
-(docs/reference/decision-rules.md, Retention of deleted data).
+These periods apply to approved or confirmed deletions, and to own work. The operator retains the
+volumes, and the webhook allows such a deletion only after that (docs/reference/decision-rules.md,
+Retention of deleted data).
 """
 
 from collections.abc import Iterable
@@ -35,14 +36,18 @@ UNRETAINABLE_KINDS: Final = GITOPS_KINDS | frozenset(
     }.items()
     for resource in resources
 )
-"""Kinds whose controllers delete data that is not in a PVC that they own.
+"""Kinds whose controllers may delete data that is not in a PVC that the object owns.
 
 Countersign cannot retain this data.
 """
 
 
 def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelta:
-    """The longest `keepDeleted` of the environments that require approval for the change."""
+    """The longest `keepDeleted` of the change's environments in Enforce mode; zero without any.
+
+    These are the environments that the change request names, and those that now cover its namespace
+    and whose `protectFrom` includes the requester.
+    """
     name = get_affected_namespace(request.target)
     namespace = snapshot.namespaces.get(name)
     who = identify_requester(request, snapshot)
@@ -62,17 +67,18 @@ def get_retention_period(request: ChangeRequest, snapshot: Snapshot) -> timedelt
 
 
 def get_own_work_period(environments: Iterable[ProtectedEnvironment]) -> timedelta:
-    """How long a volume may count as own work."""
+    """How long after its creation a volume may count as own work in any of these environments."""
     periods = (_get_own_work_period_of_volumes(each) for each in environments)
     return max(periods, default=timedelta())
 
 
 def get_own_work_retention(environments: Iterable[ProtectedEnvironment]) -> timedelta:
-    """How long a volume that is own work can at least be restored; zero if it is not retained.
+    """How long a volume stays retained after it stops being own work; zero if it is not retained.
 
     The operator retains such a volume in advance, from its creation until `get_own_work_period` and
     then this time have passed. This time is at most `ownWork`, even if `keepDeleted` is longer,
-    because the disks of preview environments cost money.
+    because the disks of preview environments cost money. The operator releases a volume earlier if
+    its creator has deleted too many (features/undo/volumes/own_work.py).
     """
     periods = (
         min(_get_own_work_period_of_volumes(each), each.keep_deleted) for each in environments
@@ -90,9 +96,10 @@ def has_cascading_deletions(kind: GroupResource) -> bool:
     """Whether the history must also record what controllers delete after an object of this kind.
 
     That is unnecessary for workloads: their dependents are recreated, except PVCs, which the
-    deletion record contains.
+    operator saves in the deletion record (features/undo/volumes).
     """
     if kind in RUNNING_KINDS:
         return False
-    # A kind with fixed losses, such as a PVC, owns nothing that must be restored.
+    # Nothing more is recorded for a kind with fixed losses, such as a PVC or a CRD. Reviewers are
+    # told that the objects of a CRD are permanently lost.
     return kind not in KINDS or KINDS[kind].losses is None

@@ -59,22 +59,26 @@ class InvalidKeyError(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class PublicKey:
-    """A public key that `parse_public_key` accepted."""
+    """A public key that `load_key` accepted, from a .pub line or from inside a signature."""
 
     type: str
     blob: bytes
-    """The key in SSH wire format. Two keys are the same if and only if their blobs are equal."""
-    hardware: bool
-    """True for the `sk-` types of SSH, whose private key is on a FIDO authenticator.
+    """The key in SSH wire format. Two keys count as the same if their blobs are equal.
 
-    This is not verified, since there is no attestation.
+    The same point with another key type or FIDO application counts as another key.
+    """
+    hardware: bool
+    """True for an `sk-` key that is not a passkey.
+
+    Its type says that the private key is on a FIDO authenticator. This is not verified, since there
+    is no attestation.
     """
     site: str = ""
-    """For a passkey, its host; otherwise empty. A passkey can be synced, unlike `hardware`."""
+    """For a passkey, its host; otherwise empty. A passkey may be synced, so it is no `hardware`."""
 
     @property
     def requires_touch(self) -> bool:
-        """Whether the key only signs when a person touches the authenticator."""
+        """Whether `verify_signature` accepts only those of its signatures that report a touch."""
         return self.hardware or bool(self.site)
 
     @property
@@ -128,7 +132,7 @@ def parse_public_key(text: str) -> PublicKey:
 
 
 def load_key(blob: bytes) -> LoadedKey:
-    """Validate a key blob in SSH wire format, including its length, and load it for verification.
+    """Validate a key blob in SSH wire format, and load it for verification.
 
     Raises InvalidKeyError.
     """
@@ -286,8 +290,8 @@ def _read_ecdsa_point(
     width = (curve.key_size + 7) // 8
     if len(point) != 1 + 2 * width or point[0] != 4:  # noqa: PLR2004  (SEC 1, section 2.3.3: 4 marks an uncompressed point)
         raise WireFault("its point is not an uncompressed one of its curve")
-    # These are the bounds that OpenSSH checks (sshkey_ec_validate_public). No randomly generated
-    # key is outside them.
+    # These are the bounds that OpenSSH checks (sshkey_ec_validate_public). A randomly generated key
+    # is extremely unlikely to be outside them.
     coordinates = (
         int.from_bytes(point[1 : 1 + width], "big"),
         int.from_bytes(point[1 + width :], "big"),
@@ -333,12 +337,12 @@ def _read_ed25519_point(reader: SshWireReader) -> Ed25519PublicKey:
     return Ed25519PublicKey.from_public_bytes(encoded)
 
 
-# the same few keys are validated in every reconcile and every admission decision
+# Parsing a signature validates its key, so the same few keys are validated again and again.
 @lru_cache(maxsize=1024)
 def _is_on_edwards25519(y: int) -> bool:
     """Whether x² = (y² - 1) / (d·y² + 1) has a root.
 
-    The quotient is a square exactly if the product is (Euler's criterion).
+    The quotient is a square exactly if the product is. Euler's criterion tests the product.
     """
     square = y * y % _P
     product = (square - 1) * (_D * square + 1)

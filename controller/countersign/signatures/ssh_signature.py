@@ -5,14 +5,14 @@ The format is OpenSSH's PROTOCOL.sshsig. The signatures inside follow RFC 8709 (
 everything that this module accepts, once white space around the lines is removed. This module is
 stricter:
 
-- Every byte is checked: base64 must be canonical, and there may be no reserved data (which
-  `ssh-keygen` ignores) and no trailing data.
+- The base64 must be canonical, and there may be no reserved data (which `ssh-keygen` ignores) and
+  no trailing data.
 - An RSA key has at least 3072 bits, and its signature is as long as the modulus (RFC 8332 would
   allow a shorter one).
-- A FIDO signature needs the user-presence flag, which `ssh-keygen` does not require, and may have
-  no other flag except user verification.
-- A passkey signature must come from the passkey's own site (passkey.py), and needs user
-  verification. The passkey may be a synced copy on another device.
+- A hardware key's signature needs the user-presence flag, which `ssh-keygen` does not require, and
+  may have no other flag except user verification.
+- A passkey's signature needs both flags, and must come from the passkey's own site (passkey.py). It
+  may also have the backup flags, so the passkey may be a synced copy on another device.
 
 The bytes of a signature do not identify it. From an ECDSA signature (r, s), anybody can compute
 (r, n - s), which is also valid (`ssh-keygen` creates and accepts both). It proves the same text
@@ -76,8 +76,8 @@ _CURVE_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {  # RFC 5656, sectio
 _ED25519_SIZE: Final = 64
 
 # Flags in a FIDO authenticator's response (WebAuthn, section 6.1). The backup flags mean that the
-# key can leave its device. The remaining flags mean that more data was signed than an SSH signature
-# carries.
+# key can leave its device. The remaining flags are reserved, or mean that more data was signed than
+# an SSH signature carries.
 _USER_PRESENT: Final = 0x01
 _USER_VERIFIED: Final = 0x04
 _BACKUP_FLAGS: Final = 0x08 | 0x10
@@ -163,7 +163,8 @@ def verify_signature(signature: Signature, message: bytes, namespace: str) -> No
 
     1. The signature namespace matches.
     2. The signature is valid for the key and the message.
-    3. A hardware key or passkey reports that it was touched.
+    3. A hardware key or passkey reports that it was touched, and sets no unsupported flag. A
+       passkey also reports that it has verified its user.
 
     Raises InvalidSshSignatureError: WRONG_NAMESPACE, BAD_SIGNATURE, NO_USER_PRESENCE, UNSUPPORTED.
     """
@@ -353,9 +354,10 @@ def build_sshsig_payload(message: bytes, namespace: str, hash_algorithm: str = "
 def _reconstruct_signed_bytes(signature: Signature, message: bytes) -> bytes:
     """Return the exact bytes that the key signed.
 
-    A software key signs the SSHSIG payload. A hardware key signs its hash, together with the flags
-    and the counter (PROTOCOL.u2f). For a passkey, the browser's client data takes the payload's
-    place, so this raises InvalidSignature unless the payload is its challenge.
+    A software key signs the SSHSIG payload. A hardware key signs the hashes of its application and
+    of the payload, together with the flags and the counter (PROTOCOL.u2f). For a passkey, the
+    browser's client data takes the payload's place, so this raises InvalidSignature unless the
+    payload is its challenge.
     """
     payload = build_sshsig_payload(message, signature.namespace, signature.hash_algorithm)
     if signature.loaded.application is None:

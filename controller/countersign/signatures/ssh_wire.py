@@ -1,7 +1,7 @@
 """Reads the SSH wire encoding (RFC 4251, section 5), and accepts one encoding for each value.
 
-OpenSSH accepts more, such as a trailing NUL in a name or non-canonical base64. Countersign would
-treat two encodings of one key as two different keys.
+OpenSSH accepts more, such as a trailing NUL in a name. But Countersign compares keys by their
+bytes, so it would treat two encodings of one key as two different keys.
 """
 
 from base64 import b64decode, b64encode
@@ -12,9 +12,9 @@ _SIGN_BIT: Final = 0x80
 
 
 class WireFault(ValueError):
-    """The bytes are not valid SSH wire encoding.
+    """The bytes are not valid SSH wire encoding, or not an acceptable passkey signature.
 
-    `ssh_key` and `ssh_signature` convert this into their own errors.
+    The parsers in `ssh_key` and `ssh_signature` convert this into their own errors.
     """
 
 

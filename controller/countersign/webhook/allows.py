@@ -1,7 +1,8 @@
-"""The last checks before a request is allowed (step 4 of webhook/review.py).
+"""Answers a protected change that the verdict allows (step 4 of webhook/review.py).
 
-A deletion whose data must be retained is allowed only when its volumes are retained and the history
-has recorded it (docs/reference/decision-rules.md, Retention of deleted data).
+A deletion whose data must be retained is allowed only once its volumes are retained. If it is
+approved and the history is turned on, the history must also be ready, and records it here
+(docs/reference/decision-rules.md, Retention of deleted data).
 """
 
 from collections.abc import Sequence
@@ -24,7 +25,7 @@ BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERE
 """The reasons to allow a change that a person has approved or confirmed."""
 
 _DESPITE_PROTECTION: Final = BY_APPROVAL | {Reason.OWN_WORK}
-"""The reasons to allow a change that an environment in Enforce mode protects."""
+"""With these reasons, a scale to zero is still denied if it would delete PVCs."""
 
 _FINAL_READ_SECONDS: Final = 1.0
 """The time that `wait_for_history` leaves for the live read that follows it."""
@@ -33,7 +34,7 @@ _FINAL_READ_SECONDS: Final = 1.0
 async def wait_for_history(admission: Admission, evaluation: Evaluation) -> bool:
     """Wait until the operator has set up the history for an allowed deletion.
 
-    Returns False if there was no need to wait.
+    It stops waiting shortly before the deadline. Returns False if there was no need to wait.
     """
     seconds = admission.seconds_left - _FINAL_READ_SECONDS
     history = admission.dependencies.history
@@ -47,7 +48,11 @@ async def wait_for_history(admission: Admission, evaluation: Evaluation) -> bool
 async def answer_allow(
     admission: Admission, evaluation: Evaluation, verdict: AllowVerdict
 ) -> AdmissionAnswer:
-    """Returns a denial instead if the object is invalid, or if data would be permanently lost."""
+    """Allow the change, unless one of the last checks denies it. Raises CannotDecideError.
+
+    They deny an invalid custom resource, a scale to zero that would delete PVCs, and a deletion
+    whose volumes or history are not ready.
+    """
     facts = evaluation.facts
     if evaluation.live_read is None:  # invariant 6
         raise CannotDecideError("the decision was not confirmed by a live read.")
@@ -72,7 +77,10 @@ async def answer_allow(
 async def _record_deletion_or_deny(
     admission: Admission, facts: DecisionFacts, verdict: AllowVerdict, unretained: Sequence[str]
 ) -> AdmissionAnswer | None:
-    """Record the deletion in the history. Returns a denial while it could not be undone."""
+    """Record an approved deletion in the history. Returns None if the deletion may begin.
+
+    Returns a denial while volumes are `unretained`, or the history is not ready or is unwritable.
+    """
     request = admission.request
     history = admission.dependencies.history
     approved = verdict.change_request

@@ -26,7 +26,10 @@ def annotate_answer(
     verdict: AllowVerdict | DenyVerdict,
     answer: AdmissionAnswer,
 ) -> AdmissionAnswer:
-    """Add who asked and who approved, for the decision log and the API server's audit log."""
+    """Add who asked and who approved, for the decision log and the API server's audit log.
+
+    An agent may also get a warning (`_build_agent_warning`).
+    """
     who = snapshot.directory.identify_user(request.user)
     fields = _build_log_fields(who, verdict)
     return replace(
@@ -49,14 +52,14 @@ def add_log_fields(
 
 
 def _build_agent_warning(who: Actor, answer: AdmissionAnswer, *, dry_run: bool) -> tuple[str, ...]:
-    """A warning that tells the requester that it counts as an agent."""
+    """A warning that tells the requester that it counts as an agent, mainly for denials."""
     if not isinstance(who, Agent):
         return ()
-    # The change request's name must be in kubectl's first line.
+    # kubectl prints warnings first, and its first line must have the change request's name.
     if answer.reason is Reason.PENDING:
         return ()
     note = ""
-    if answer.reason is Reason.AUDIT and dry_run:  # `doctor` needs this warning
+    if answer.reason is Reason.AUDIT and dry_run:  # cli/dry_run_deletion.py looks for this note
         note = f" ({AUDITED}: an environment is in Audit mode)"
     elif answer.allowed:  # `--warnings-as-errors` would make the request fail
         return ()
@@ -82,7 +85,7 @@ def _build_log_fields(who: Actor, verdict: AllowVerdict | DenyVerdict) -> dict[s
 def _build_audit_annotations(
     log_fields: Mapping[str, Any], verdict: AllowVerdict | DenyVerdict, reason: Reason
 ) -> dict[str, str]:
-    """The log's fields as text. Empty ones are left out."""
+    """The decision, its reason and some of the log's fields, as text. Empty ones are left out."""
     annotations = {
         "decision": "allow" if isinstance(verdict, AllowVerdict) else "refuse",
         "reason": reason.value,

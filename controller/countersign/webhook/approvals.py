@@ -25,9 +25,10 @@ _RECENT_SECONDS: Final = 1.0
 
 
 class RecentApprovals:
-    """The change requests that have just received an Approval, which may not be in the cache yet.
+    """The change requests for which this replica has just accepted an Approval.
 
-    The webhook does a live read for these before it denies the change again.
+    The cache may not have that Approval yet, so this replica does a live read before it denies the
+    change as pending again. Other replicas deny until their cache has it.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -76,9 +77,10 @@ async def validate_approval(
 
 
 async def _note_verified_rejection(admission: Admission, rejection: Approval) -> None:
-    """Keeps the rejection valid if its key is removed before the operator has counted it.
+    """Note on the change request that this rejection was verified.
 
-    A failure does not stop the rejection.
+    The note keeps it valid if its key is removed before the operator has counted it
+    (decision/quorum.py). A failure does not stop the rejection.
     """
     try:
         await admission.dependencies.rejections.note_rejection(
@@ -91,10 +93,11 @@ async def _note_verified_rejection(admission: Admission, rejection: Approval) ->
 
 
 async def _check_target_unchanged(admission: Admission, change_request: ChangeRequest) -> None:
-    """Raises ApprovalRefused if the target has changed since its deletion was requested."""
+    """Raises ApprovalRefused if the target of a deletion or a scale to zero has changed."""
     try:
         live = await admission.read_target(change_request.target)
     except CannotDecideError:
-        # Accept the Approval. The act's digest covers the target, so it allows no changed one.
+        # Accept the Approval. This check only warns the reviewer early: a changed target makes a
+        # different act, which the Approval does not cover.
         return
     check_target_unchanged(change_request, live)

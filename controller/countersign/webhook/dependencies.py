@@ -39,7 +39,7 @@ class DeletionRecorder(Protocol):
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
     ) -> AdmissionAnswer:
-        """Record a write that is about to be allowed.
+        """Record a write that is about to be allowed, if that is left to this call.
 
         Return `allow`, or a denial if the write needs a copy and gets none. Raises
         CannotDecideError.
@@ -58,7 +58,10 @@ class DeletionRecorder(Protocol):
     ) -> bool:
         """Record an approved deletion. False if it must not begin yet.
 
-        Raises StoreUnwritableError.
+        Own work, which has no `approved_request`, and dry runs return True without a record.
+
+        Raises StoreUnwritableError if reviewers were told that the deletion can be undone, and the
+        history cannot be written.
         """
 
 

@@ -2,7 +2,7 @@
 
 What has to be read depends on the verdict, and the verdict on what was read: the live read may find
 a round that the cache lacks, and then the round after that must be looked for too. So reading and
-deciding alternate, until the verdict depends on nothing that was not read.
+deciding alternate, until `build_live_query` asks for nothing that was not read.
 """
 
 from collections.abc import Iterator
@@ -37,7 +37,10 @@ CONTENDED: Final = "other requests are changing the same change request at this 
 async def decide_live(
     admission: Admission, evaluator: ChangeEvaluator, change: ProtectedChange, query: LiveReadQuery
 ) -> Evaluation:
-    """Read and decide, beginning with `query`. Raises CannotDecideError."""
+    """Read and decide, beginning with `query`.
+
+    Raises CannotDecideError if a read fails, or if `_MAX_LIVE_READS` are not enough.
+    """
     for _ in range(_MAX_LIVE_READS):
         live_read = await admission.read_live(query)
         now = admission.dependencies.clock.now()
@@ -53,16 +56,21 @@ async def decide_live(
 
 
 def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
-    """Everything that the verdict depends on.
+    """What must be read live before this verdict can be trusted.
 
     This includes the current and the next round of each act whose approval could allow the change.
-    Only if the next round does not exist is the current one known to be the latest.
+    Only if the next round does not exist is the current one known to be the latest. The rounds of
+    the namespace's deletion are read only if the snapshot has one of them.
+
+    At most one namespace is read. If a cluster-scoped target owns data in other namespaces, their
+    labels come from the cache.
     """
     facts = evaluation.facts
     snapshot = facts.snapshot
     target = facts.change.target
     # Own work is decided for each environment. So even an approved change relies on it, if it is
-    # the reason why one environment's approval is not required. Only break-glass never does.
+    # the reason why one environment's approval is not required. Break-glass allows a change before
+    # own work is considered.
     checks_own_work = (
         isinstance(evaluation.verdict, AllowVerdict)
         and evaluation.verdict.reason is not Reason.GLASS_BROKEN
@@ -120,6 +128,7 @@ def _get_namespace_to_read(change: ProtectedChange) -> str:
 
 
 def _relies_on_open_registration(facts: DecisionFacts) -> bool:
+    """Any approved change request may close registration, so all of them must then be read."""
     return (
         isinstance(facts.change, ConfigResourceWrite)
         and facts.change.kind == REVIEWERS
@@ -128,7 +137,10 @@ def _relies_on_open_registration(facts: DecisionFacts) -> bool:
 
 
 def _list_target_and_namespace(facts: DecisionFacts) -> tuple[Target, ...]:
-    """If either was recreated after an approved deletion, the target is not own work."""
+    """If either was recreated after an approved deletion, the target may not count as own work.
+
+    `OwnWorkCheck._replaces_deleted_object` has the rule.
+    """
     target = facts.change.target
     if facts.namespace is None:
         return (target,)

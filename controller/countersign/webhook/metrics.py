@@ -90,13 +90,14 @@ class PrometheusMetrics:
             ["code"],
             registry=self._registry,
         )
-        # The counters of `_decisions` by their labels, because `labels` is slow for every decision
+        # The counters of `_decisions` by their labels. Calling `labels` for each decision is slow.
         self._children: dict[tuple[bool, str], Counter] = {}
         for cause in ("unable", "error"):
             # create the counter at 0, so that Prometheus sees its first increase
             self._undecided.labels(cause)
 
     def observe_decision(self, *, allowed: bool, reason: str, seconds: float) -> None:
+        """An answer with the reason `Unable` counts as undecided, and not as a decision."""
         self._seconds.observe(seconds)
         if reason == Reason.UNABLE:
             self._undecided.labels("unable").inc()

@@ -1,7 +1,8 @@
 """Evaluates one agent rule, after reading from the cluster what that rule needs.
 
 The rules themselves are pure (agent_rules/table.py). Each declares what it needs in the fields
-`reads`, `account` and `lookup`, and gets it in a `RuleContext`.
+`reads`, `account` and `lookup`, and gets it in a `RuleContext`. No field asks for the privileged
+ServiceAccounts: `RuleLookups.evaluate` decides which rules get them.
 """
 
 from collections.abc import Sequence
@@ -31,7 +32,10 @@ from countersign.webhook.deletion_triggers import find_triggered_deletion
 
 
 class RuleLookups:
-    """Reads the inputs of agent rules. Its methods raise CannotDecideError if a read fails."""
+    """Reads the inputs of agent rules.
+
+    Its methods raise CannotDecideError if a read fails, except for a read of the history.
+    """
 
     def __init__(
         self,
@@ -67,7 +71,7 @@ class RuleLookups:
             request,
             who,
             snapshot,
-            BASELINE_PRIVILEGED_ACCOUNTS,
+            BASELINE_PRIVILEGED_ACCOUNTS,  # `_evaluate_with_permissions` replaces this.
             related_object=related,
             account=account,
             profile=self._profile,
@@ -102,7 +106,8 @@ class RuleLookups:
         """Evaluate a rule that asks which ServiceAccounts are privileged.
 
         The cached RBAC objects are enough for a denial. For any other result, the API server is
-        asked about each ServiceAccount that the request uses, given as its namespace and name.
+        asked about each ServiceAccount in `used` that is not an agent's. `used` has the namespace
+        and the name of those that the request uses.
         """
         privileged = await self._accounts.get_privileged_accounts(context.snapshot)
         finding = rule.evaluate_request(replace(context, privileged_accounts=privileged))
