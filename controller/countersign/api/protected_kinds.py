@@ -1,4 +1,4 @@
-"""The table of protected kinds, from which all other code derives its lists.
+"""The table of the kinds that Countersign protects, and the sets that are derived from it.
 
 To protect another kind, add an entry, and grant the chart's roles permissions on it.
 tests/chart/test_rbac.py reports missing permissions.
@@ -47,10 +47,11 @@ class ProtectedKind:
     That namespace's environments and the `default` environment protect the object.
     """
     runs: bool = False
-    """Whether the object runs or exposes a workload, and so can be recreated.
+    """Whether the object holds no data, but runs, exposes or supports workloads, as a Node does.
 
     Unless it owns data, or an environment lists its kind, it is protected less: not from machines,
-    which replace such objects all the time, and not in environments that protect only data.
+    which replace such objects all the time, and not in environments that protect only data. The
+    hardened profile protects it from agents even there.
     """
 
 
@@ -101,7 +102,10 @@ DELETIONS: Final = (
     _define_cluster_scoped_kind("storageclasses.storage.k8s.io", "StorageClass"),
     _define_cluster_scoped_kind("volumeattributesclasses.storage.k8s.io", "VolumeAttributesClass"),
 )
-"""Deleting an object of these kinds can require approval. Environments can list more kinds."""
+"""Deleting an object of these kinds can require approval.
+
+So can deleting an owner of data or of workloads, or an object of a kind that an environment lists.
+"""
 
 _THIRD_PARTY_KINDS: Final = tuple(
     ProtectedKind(row.resource, row.display_name, namespaced=row.namespaced, losses=None)
@@ -124,7 +128,7 @@ DATA_KINDS: Final = frozenset(
 """Kinds that hold or own data."""
 
 RUNNING_KINDS: Final = frozenset(row.resource for row in DELETIONS if row.runs and row.namespaced)
-"""Workloads, and the Services, Ingresses and routes that expose them."""
+"""Workloads, and the Services, Ingresses, Gateways and routes that expose them."""
 
 FOLLOWED_KINDS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in BUILT_IN_GROUPS)
 """Kinds whose owners are protected like the objects themselves (cache/workload_owners.py)."""
@@ -134,7 +138,7 @@ SHARED_INFRASTRUCTURE_KINDS: Final = frozenset(
 )
 """Nodes and classes such as StorageClass, on which workloads of every environment may depend.
 
-Only agents need approval to delete them, unless an environment lists their kind.
+Only agents need approval to delete one, unless it owns data or an environment lists its kind.
 """
 
 CREATOR_TRACKED_KINDS: Final = frozenset(
@@ -142,7 +146,9 @@ CREATOR_TRACKED_KINDS: Final = frozenset(
 )
 """Kinds on which the API server validates the created-by annotation (policies/metadata.py).
 
-It does so on namespaces too. On other kinds, anybody can write this annotation.
+It does so only for objects with our agent or person label (decision/own_work.py). It also validates
+the annotation on namespaces, and on Secrets if the history omits them. On other kinds, it may be
+forged.
 """
 
 SCALABLE_KINDS: Final = (GroupResource("apps", "deployments"), STATEFUL_SETS)

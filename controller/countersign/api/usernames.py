@@ -2,17 +2,21 @@
 
 The API server compares bytes, but Dana@Example.com and dana@example.com are usually one person.
 
-Names are only compared this way where a match restricts somebody: for requesters, sponsors, agents,
-and several Reviewers of one person. Where a match allows something (`except`, own work, a
-reviewer's identity), and in signed statements, names must match byte for byte.
+A decision compares names this way where a match restricts somebody: for requesters, sponsors,
+agents' `User` subjects, and several Reviewers of one person. For `except`, own work and a
+reviewer's identity, where a match allows something, and in signed statements, names must match byte
+for byte.
+
+The API server's match conditions ignore only the case of the letters A to Z.
 """
 
 import unicodedata
 
 
 def casefold_username(username: str) -> str:
-    """Return the same string for all case and Unicode variants of a username.
+    """Return the same string for usernames that differ only in case or in Unicode composition.
 
-    This is Unicode's canonical caseless matching (definition D145).
+    This is Unicode's canonical caseless matching (definition D145). Letters that only look alike
+    stay different.
     """
     return unicodedata.normalize("NFC", unicodedata.normalize("NFD", username).casefold())

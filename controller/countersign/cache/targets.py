@@ -2,8 +2,9 @@
 
 A deletion's losses are found in up to three steps:
 
-1. Count the PVCs and load balancers: those in a namespace, or those that the target owns.
-2. For a kind that is not protected by itself, list the workloads that the target owns.
+1. For a namespace, count the PVCs and load balancers in it. For another target, count the PVCs that
+   it owns, and a Service's own load balancer. Some kinds have fixed losses instead.
+2. For a kind that is not in `KINDS` (api/protected_kinds.py), list the workloads that it owns.
 3. If the deletion may be own work, find out who created what would be lost.
 """
 
@@ -97,7 +98,8 @@ class ApiTargetReader:
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object, or None if there is none. Raises CannotDecideError.
 
-        If Countersign has no permission to read the kind, the error names the missing role.
+        A request for access, such as `pods/exec`, names no stored object, and so gives None. If
+        Countersign has no permission to read the kind, the error says how to grant it.
         """
         if target.is_service_account_access:
             return None
@@ -116,7 +118,7 @@ class ApiTargetReader:
             raise CannotDecideError(f"the target could not be read ({error}).") from error
 
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
-        """Raises CannotDecideError."""
+        """The losses to show to reviewers, which may be stale. Raises CannotDecideError."""
         return await self.compute_losses(target, timeout, allow_stale=True)
 
     async def list_application_labels(self, *, timeout: float) -> frozenset[str]:
@@ -312,7 +314,7 @@ class ApiTargetReader:
             f"/apis/apps/v1{within}/statefulsets", trim_stateful_set, timeout
         )
 
-        # 2. With a namespace, everything in it is lost.
+        # 2. With a namespace, everything in it is lost. Temporary PVCs, as of Jobs, do not matter.
         contents: Mapping[GroupResource, Sequence[JsonObject]] = {}
         if target.kind == NAMESPACES:
             lost_names = {get_name(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc)}
@@ -458,7 +460,7 @@ class ApiTargetReader:
             query["continue"] = next_page
 
     async def _list_lost_pvcs(self, target: Target, timeout: float) -> list[JsonObject]:
-        """The PVCs that would be deleted with the target.
+        """The PVCs that would be deleted with the target, except a namespace's temporary ones.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """

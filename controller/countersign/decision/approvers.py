@@ -32,7 +32,7 @@ class Approvers:
     environments: Environments
     """The environments whose quorum the request needs, sorted by name."""
     barred: frozenset[str]
-    """The casefolded usernames and Reviewer names of those who may not approve."""
+    """The casefolded usernames and Reviewer names of the sponsors and the requester."""
 
     def verify(self, approval: Approval, now: datetime) -> tuple[Vote, bytes]:
         """Return the vote of a stored approval or rejection, and the public key that signed it.
@@ -62,7 +62,10 @@ class Approvers:
         return vote, public.blob
 
     def check_reviewer(self, name: str) -> Reviewer:
-        """Return the Reviewer with this name. Raises ApprovalRefused if they may not approve."""
+        """Return the Reviewer with this name. Raises ApprovalRefused if they may not approve.
+
+        Teams and key types are left to `check_vote_counts`.
+        """
         requester = self.request.requester
         reviewer = self.snapshot.reviewers.get(name)
         if reviewer is None:
@@ -113,7 +116,7 @@ class Approvers:
         return self._is_in_team(vote.reviewer, environment)
 
     def list_eligible(self) -> tuple[str, ...]:
-        """The sorted names of the Reviewers who may approve, and who have a key."""
+        """The sorted names of the Reviewers who may approve and have a key, usable or not."""
         names = []
         for name in sorted(self.snapshot.reviewers):
             try:
@@ -172,7 +175,8 @@ def build_hardware_key_error(vote: Vote) -> ApprovalRefused:
 def _find_barred(request: ChangeRequest, snapshot: Snapshot, who: Actor | None) -> frozenset[str]:
     """The sponsors at request time and now, and the current requester, under all their names."""
     names = {*request.requester.sponsors, *_find_current_sponsors(request, snapshot)}
-    # Agents that match by a glob or a group share an act, so `who` may not be the first requester.
+    # Agents that match by a glob or a group can share an act, so `who` may be somebody other than
+    # the first requester.
     if who is not None:
         names.add(who.username)
     if isinstance(who, Agent):

@@ -3,8 +3,9 @@
 The person touches a key, which an agent that uses their credentials cannot do
 (docs/reference/decision-rules.md, Confirmations).
 
-It is not an approval. It counts only for the requester, and only if every environment that applies
-accepts confirmations. It never counts for an agent, a machine, or a change to our custom resources.
+A confirmation is not an approval. It counts only for the requester, and only if every environment
+whose quorum the request needs accepts confirmations. It never counts for an agent, a machine, or a
+change to our custom resources.
 """
 
 from collections.abc import Iterable
@@ -40,7 +41,7 @@ def find_confirmer_of_request(
     now: datetime,
     who: Actor | None = None,
 ) -> Reviewer | None:
-    """The Reviewer who may confirm the change request, who can only be its requester.
+    """The Reviewer of the change request's requester, if that person may confirm it now.
 
     `who` sends the admission request now, and is None outside of a decision.
     """
@@ -92,7 +93,7 @@ def is_key_type_accepted(
 ) -> bool:
     """Whether these environments accept such a key for confirmations.
 
-    A passkey may be a copy, so `hardwareKeysOnly` excludes it.
+    A passkey can be synced to other devices, so `hardwareKeysOnly` excludes it.
     """
     return is_hardware_key or not any(each.approvals.hardware_keys_only for each in environments)
 
@@ -134,7 +135,10 @@ def find_valid_self_confirmation(
 def check_reviewer_may_self_confirm(
     reviewer_name: str, eligible_reviewer: Reviewer | None, request: ChangeRequest, now: datetime
 ) -> Reviewer:
-    """Raises ApprovalRefused unless the Reviewer `reviewer_name` may confirm the request now."""
+    """Raises ApprovalRefused unless the Reviewer `reviewer_name` may confirm the request now.
+
+    `eligible_reviewer` is the result of `find_confirmer_of_request`.
+    """
     if eligible_reviewer is None:
         raise ApprovalRefused(
             ApprovalFault.NOT_OWN,

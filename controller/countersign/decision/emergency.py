@@ -2,9 +2,13 @@
 
 Both are stored in the environment `default`.
 
-After tampering, a lockdown denies all protected changes by agents, approved or not, until a second
-human lifts it. Break-glass lets humans, never agents or machines, change protected objects without
-approval for an hour. It must be announced in advance.
+With the Helm value `lockdownAfterTampering`, the operator starts a lockdown when somebody tampers
+with our admission policies or webhook configuration. Agents are then denied the changes that an
+environment in Enforce mode protects, approved or not. Lifting it requires approval, except during
+break-glass.
+
+Break-glass lets humans, never agents or machines, change protected objects without approval for an
+hour. It must be announced in advance.
 """
 
 from collections.abc import Callable
@@ -26,7 +30,7 @@ _CLOCK_SKEW: Final = timedelta(seconds=30)
 
 
 def get_active_lockdown(snapshot: Snapshot) -> Lockdown | None:
-    """The active lockdown. There is none without `default`, since nobody could lift it."""
+    """The active lockdown. There is none without the environment `default`, which stores it."""
     default = snapshot.default_environment
     if default is None:
         return None
@@ -85,8 +89,8 @@ def validate_break_glass(
 def describe_break_glass(
     break_glass: BreakGlass, write_time: Callable[[datetime], str] = format_time
 ) -> str:
-    # Cap the break-glass start time to avoid a datetime overflow: users may write any time, and
-    # this message also appears in the warning about such a time.
+    # Cap the start time to avoid a datetime overflow. Users may write any time, and the webhook
+    # builds this sentence even for an announcement that it then denies as invalid.
     until = min(break_glass.since, _LATEST_START) + BREAK_GLASS_DURATION
     period = f"from {write_time(break_glass.since)} to {write_time(until)}"
     return f"{break_glass.by} lets all people (not agents) make protected changes without approval {period}. The reason given: {break_glass.why}"

@@ -28,9 +28,9 @@ from countersign.decision.snapshot import Snapshot
 _IDENTITY_FACTOR: Final = 5
 _CLUSTER_FACTOR: Final = 50
 _OBSOLETE_FACTOR: Final = 10
-"""Requests that no longer need approval count only towards a limit that is this much higher.
+"""Requests that no longer need approval count only towards a limit this many times as high.
 
-It keeps anybody from filling the cluster with them.
+They take no reviewer's time, but they still take space in etcd.
 """
 
 
@@ -51,13 +51,13 @@ class PendingRequestLimits:
 
 @dataclass(frozen=True, slots=True)
 class ReachedLimit:
-    """A limit that was reached."""
+    """A limit that was reached, and the change requests that fill it."""
 
     scope: str
     """Whose requests the limit counts. It completes the message "20 change requests of …"."""
     max_requests: int
     waiting: tuple[ChangeRequest, ...]
-    """The pending change requests, sorted by expiry."""
+    """The pending change requests that count towards this limit, sorted by expiry."""
 
 
 def find_reached_pending_request_limit(
@@ -104,6 +104,7 @@ def _list_limits(
 
 
 def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Collection[str]) -> bool:
+    """Whether nobody has to review the change request any more."""
     if request.target.uid in deleted_uids:
         return True
     if request.withdrawn_by or request.expiry_reason == REASON_TARGET_CHANGED:

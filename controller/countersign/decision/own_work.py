@@ -1,7 +1,8 @@
 """People and agents may delete what they recently created themselves.
 
-The API server records the creator on each object (policies/metadata.py), so a requester cannot
-falsely claim to be the creator (docs/reference/decision-rules.md, Own work).
+Countersign records the creator in an annotation, on namespaces and on `CREATOR_TRACKED_KINDS`. An
+admission policy (policies/metadata.py) keeps a requester from falsely claiming to be the creator
+(docs/reference/decision-rules.md, Own work).
 """
 
 from collections.abc import Mapping
@@ -32,8 +33,9 @@ NEVER_OWN: Final = "\0"
 def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:
     """Who created an object; "" if that is unknown.
 
-    The API server validates the creator annotation only on objects with our agent or person label,
-    and not if it is a copy. So it is ignored on others.
+    The annotation is ignored if the object lacks our agent or person label, or if it is a copy,
+    because the API server has not validated it then. The caller must check that the kind is one on
+    which it is validated at all, such as those in `CREATOR_TRACKED_KINDS`.
     """
     if labels.keys().isdisjoint(_LABELS) or is_creator_copied(target, annotations):
         return ""
@@ -41,7 +43,7 @@ def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[
 
 
 def get_creator_of_target(deletion: Deletion) -> str:
-    """Like `get_creator`. A namespace needs no label, since its annotation is always validated."""
+    """Like `get_creator`, but on a namespace the annotation is validated even without a label."""
     if deletion.kind == NAMESPACES:
         return deletion.annotations.get(ANNOTATION_CREATED_BY, "")
     return get_creator(deletion.target, deletion.labels, deletion.annotations)
@@ -67,8 +69,9 @@ def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
 def list_creator_names(who: Actor) -> frozenset[str]:
     """The values of the creator annotation that stand for this requester.
 
-    A person and their agent may share a username, but not their own work. So on most kinds, a
-    person's name is recorded with `PERSON_PREFIX`.
+    A person and their agent may share a username. A person's name is recorded with `PERSON_PREFIX`,
+    so what they create is not the agent's own work. The reverse does not hold: what the agent
+    creates under that username is the person's own work too.
     """
     if not who.username:
         return frozenset()
@@ -95,9 +98,10 @@ class OwnWorkCheck:
         return list_creator_names(self.who)
 
     def passes_in(self, environment: ProtectedEnvironment) -> bool:
-        """Whether the requester recently created the target and all that is deleted with it."""
+        """Whether the requester recently created the target, and created what goes with it."""
         losses = self.losses
-        # An object that is protected only because it owns workloads is judged by those workloads.
+        # An object that is protected only because it owns workloads is judged by those workloads
+        # alone. Its own creator and age do not matter.
         if losses and losses.workloads and losses.volumes == 0:
             return self._are_workloads_own(losses, environment)
         if not self.creator_names or not self._is_recent(self.created, environment):
@@ -117,8 +121,8 @@ class OwnWorkCheck:
 
     def _may_have_created_target(self) -> bool:
         creator = get_creator_of_target(self.deletion)
-        # A PVC without a creator may come from a StatefulSet's controller. The live read finds who
-        # created the StatefulSet.
+        # A PVC without a creator may come from a controller. The live read then finds who created
+        # its StatefulSet or its owner (cache/creators.py), and `_are_losses_own` checks that.
         if self.deletion.kind == PVCS and not creator:
             return True
         return creator in self.creator_names
@@ -129,8 +133,8 @@ class OwnWorkCheck:
         That holds in two cases:
 
         - It is a namespace. Otherwise "delete and recreate" would leave production unprotected.
-        - The requester is a person. `undo` recreates other people's objects under the name of the
-          person who runs it. What an agent recreates really is its own work.
+        - The requester is a person, and the target or its namespace is such a replacement. `undo`
+          recreates other people's objects under the name of the person who runs it.
         """
         if self.deletion.kind == NAMESPACES or isinstance(self.who, Human):
             return _is_recreated_after_approved_deletion(self.deletion.target, self.snapshot)
@@ -160,8 +164,8 @@ class OwnWorkCheck:
 def _can_kind_be_own_work(kind: GroupResource, environment: ProtectedEnvironment) -> bool:
     """Whether objects of this kind can be own work. Namespaces always can.
 
-    A kind that the environment lists under `resources` cannot, because its controller may delete
-    other people's objects, as Argo CD does for an Application.
+    The kinds of Flux and Argo CD cannot, nor can those that the environment lists in `resources`,
+    because their controllers may delete other people's objects.
     """
     if kind == NAMESPACES:
         return True
@@ -173,7 +177,10 @@ def _can_kind_be_own_work(kind: GroupResource, environment: ProtectedEnvironment
 
 
 def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) -> bool:
-    """Whether the target or its namespace replaces one whose deletion was approved or confirmed."""
+    """Whether the target or its namespace replaces one whose deletion was approved or confirmed.
+
+    This is known only until the operator deletes that change request (Helm value `keepEnded`).
+    """
     namespace = snapshot.namespaces.get(target.namespace)
     # The UIDs that the target and its namespace have now, by resource, namespace and name
     present = {
@@ -186,7 +193,7 @@ def _is_recreated_after_approved_deletion(target: Target, snapshot: Snapshot) ->
         is_replaced = present_uid is not None and present_uid != deleted.uid
         if request.operation != "DELETE" or not is_replaced:
             continue
-        # One approval is enough here, even below the quorum: that only errs towards protection.
+        # One Approval is enough here, and it is not verified: that only errs towards protection.
         approvals = snapshot.approvals.get(request.meta.name, ())
         if any(approval.verdict is not ReviewerVerdict.REJECT for approval in approvals):
             return True

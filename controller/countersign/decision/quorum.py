@@ -33,9 +33,9 @@ from countersign.decision.votes import (
 from countersign.kube.times import format_time
 
 MAX_APPROVALS: Final = 1000
-"""The maximum number of approvals that count for one request, the earliest first.
+"""Only this many Approvals of one request, the earliest ones, can count towards its quorum.
 
-Each person can add only one. Rejections have no limit, so that nobody can push one out.
+A rejection counts even if it comes later, so that a flood of Approvals cannot push it out.
 """
 
 
@@ -63,10 +63,10 @@ class ApprovalTally:
     required: int
     environments: tuple[EnvironmentTally, ...]
     invalid: Mapping[str, str]
-    """Why each invalid approval does not count, by its name."""
+    """Why an approval or rejection does not count, by its name. Only those that were checked."""
     rejection: Approval | None
     eligible: tuple[str, ...]
-    """The Reviewers who may approve, including those who already have."""
+    """The Reviewers who may approve and have a key, including those who have approved."""
     quorum_at: datetime | None
     """When the request was approved or confirmed. Until then it is None, like `usable_until`."""
     usable_until: datetime | None
@@ -183,8 +183,8 @@ def count_approvals(
     required = max([request.required, *(each.required for each in tallies)])
     quorum_at = _find_quorum_time(votes, required, tallies)
 
-    # 3. A confirmation takes the place of the quorum. If there are both, only the later one is
-    # kept, because the time to make the change runs from it.
+    # 3. A confirmation takes the place of the quorum. If there are both, the time to make the
+    # change runs from the later one.
     confirmer = find_confirmer_of_request(request, approvers.environments, snapshot, now, who)
     confirmation = find_valid_self_confirmation(
         request, confirmer, approvers.environments, snapshot, now
@@ -219,8 +219,9 @@ def _find_rejection(
 ) -> tuple[Approval | None, dict[str, str]]:
     """The first rejection that counts, and why those before it do not.
 
-    The webhook may not have seen a rejection (policies/revocations.py). Once it or the operator has
-    verified one, it stays valid, whatever happens to the reviewer's keys.
+    The webhook may not have seen a rejection (policies/revocations.py), so it is verified here. But
+    once the webhook has noted it on the change request, or the operator has marked it as counted,
+    it stays valid, whatever happens to the reviewer's keys.
     """
     request = approvers.request
     invalid: dict[str, str] = {}
@@ -229,7 +230,7 @@ def _find_rejection(
             continue
         if approval.counted or compute_rejection_digest(approval) == request.verified_rejection:
             return approval, invalid
-        # Without the current requester: a rejection holds, whoever retries the change.
+        # Do not bar the current requester here, so that a rejection holds whoever retries.
         rejecters = find_approvers(request, approvers.snapshot, approvers.environments)
         try:
             rejecters.verify(approval, now)
@@ -289,8 +290,8 @@ def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | 
         if isinstance(who, Agent):
             username = who.username
             sponsors = who.sponsors
-        # An agent that uses a person's username has that username among its sponsors, as with
-        # `sponsorFrom: Username`. Any other agent has a username of its own.
+        # An agent is taken to use a person's username only if that username is among its sponsors,
+        # as with `sponsorFrom: Username`.
         if username not in sponsors:
             return False
     return not any(username in each.usernames for each in snapshot.reviewers.values())
@@ -328,7 +329,8 @@ def _compute_use_within(
 ) -> timedelta:
     """How long an approval can be used: the shortest `useWithin` of its environments.
 
-    A cloud account has its own `useWithin`. Access to a ServiceAccount lasts an hour at most.
+    For the tokens of a cloud account, the account's `useWithin` applies instead. Other access to a
+    ServiceAccount lasts an hour at most.
     """
     target = request.target
     if target.resource == CLOUD_LOGIN_RESOURCE:

@@ -25,7 +25,8 @@ from countersign.decision.queues import RequestQueues
 class EnvironmentIndex:
     """Finds the environments that cover a namespace, without testing each of possibly thousands.
 
-    It indexes them by the first label of their selector. Those without one are tested every time.
+    It indexes them by the first entry of their selector's `matchLabels`. Those without such an
+    entry are tested every time.
     """
 
     __slots__ = ("_by_label", "_others")
@@ -58,7 +59,8 @@ class Snapshot:
     """The cluster's objects by name.
 
     Read a snapshot before the next await, because the cache may change then. The cache may lag a
-    little behind the API server, so only a live read proves that an object does not exist.
+    little behind the API server, so only a live read proves that an object does not exist. Even
+    then, the change requests and namespaces that it did not ask for come from the cache.
     """
 
     cluster: Cluster
@@ -69,13 +71,16 @@ class Snapshot:
     rounds: Mapping[str, Sequence[ChangeRequest]] = field(default_factory=dict)
     """The change requests of each act, by the act's digest."""
     approvals: Mapping[str, Sequence[Approval]] = field(default_factory=dict)
-    """The approvals, by the name of their change request."""
+    """The Approvals, valid or not, by the name of their change request."""
     queues: RequestQueues = field(default_factory=RequestQueues)
     """The change requests, indexed by requester and by AgentIdentity."""
     namespaces: Mapping[str, Namespace] = field(default_factory=dict)
     web_ui: WebUiConfig | None = None
+    """None if the web UI is turned off."""
     directory: ActorDirectory = field(init=False, repr=False, compare=False)
+    """Identifies a requester as an agent, a human or a machine."""
     covering: EnvironmentIndex = field(init=False, repr=False, compare=False)
+    """Finds the environments that cover a namespace."""
 
     def __post_init__(self) -> None:
         directory = ActorDirectory(self.identities.values(), self.reviewers.values())

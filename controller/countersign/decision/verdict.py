@@ -16,12 +16,15 @@ from countersign.decision.response import Reason
 
 @dataclass(frozen=True, slots=True)
 class AllowVerdict:
-    """Allow the request. If the decision core says so, a live read must confirm it."""
+    """Allow the request. If it comes from `decide_admission`, a live read must confirm it."""
 
     reason: Reason
     environments: Environments = ()
     change_request: ChangeRequest | None = None
-    """The approved or confirmed change request. For a dry run, the pending one if there is any."""
+    """The approved or confirmed change request that allows the change, if any.
+
+    With the reason `DRY_RUN`, it is the act's latest change request, which is pending or has ended.
+    """
     state: RequestState | None = None
 
 

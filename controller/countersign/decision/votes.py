@@ -41,7 +41,7 @@ from countersign.signatures.statement_list import format_checksum_line, render_c
 class ApprovalFault(StrEnum):
     """Why an approval is denied or does not count.
 
-    The value appears as a cause in the denial, and in the status.
+    If the webhook denies a new Approval, the value appears in the denial's causes and in the logs.
     """
 
     NO_REQUEST = "NoSuchChangeRequest"
@@ -81,9 +81,10 @@ class ApprovalRefused(CountersignError):
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One person's valid approval.
+    """One person's valid approval, rejection or confirmation.
 
-    `at` is the API server's creationTimestamp of the Approval.
+    `approval`, `reviewer` and `key` are names. `at` is the Approval's creationTimestamp, or the
+    current time if it is not stored yet.
     """
 
     approval: str
@@ -107,6 +108,7 @@ def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
             f"The change request {request.meta.name} belongs to another cluster ({request.cluster.uid}). Do not approve it here. Check your context, and tell your platform team if it is the right one.",
         )
     rebuilt = render_text_to_sign(request)
+    # None means that the cache has compared the stored statement, and dropped it as equal.
     if request.statement not in (None, rebuilt):
         raise ApprovalRefused(
             ApprovalFault.TAMPERED,
@@ -118,7 +120,8 @@ def rebuild_statement(request: ChangeRequest, snapshot: Snapshot) -> bytes:
 def check_approval_creator(approval: Approval, creator: UserInfo, snapshot: Snapshot) -> None:
     """Raises ApprovalRefused unless the creator is the Approval's reviewer, or the web UI.
 
-    The web UI may send only what a passkey has signed, which `new_approval.py` checks.
+    The web UI may send only what a passkey has signed, which `new_approval.py` checks. Neither
+    check runs for a rejection that is stored without the webhook (policies/revocations.py).
     """
     match snapshot.directory.identify_user(creator):
         case Agent():
@@ -158,7 +161,7 @@ def _find_reviewer_ignoring_case(username: str, snapshot: Snapshot) -> str:
 
 
 def compute_rejection_digest(rejection: Approval) -> str:
-    """Identifies a rejection before the API server has stored it, when it has no UID yet."""
+    """Identifies a rejection. The webhook notes this on the change request after verifying it."""
     return sha256(f"{rejection.reviewer}\n{rejection.signature}".encode()).hexdigest()
 
 
@@ -200,7 +203,7 @@ def verify_approval_signature(
             f"The key {key.name} of {reviewer.meta.name} does not count: {fault}",
         )
 
-    # 3. It must cover this statement and this verdict.
+    # 3. The signature must be valid for this statement and this verdict.
     if signature.namespace in (APPROVE_LIST, REJECT_LIST, CONFIRM_LIST) and not approval.statements:
         raise ApprovalRefused(
             ApprovalFault.SIGNATURE,
@@ -262,7 +265,7 @@ def _find_registered_key(
 def try_parse_public_key(line: str) -> PublicKey | None:
     """Returns None for an invalid key.
 
-    Cached, because each signature is checked against every key of its reviewer.
+    Cached, because each check of a signature searches its reviewer's keys again.
     """
     try:
         return parse_public_key(line)

@@ -5,8 +5,9 @@ all other fields. One of these is `prev`, the hash of the previous record. A log
 verifies (verification.py) after a log collector has changed white space, the order of fields, or
 the order of lines.
 
-A hash chain cannot show that its end, or a whole process, is missing. Witnesses, which are log
-positions stored outside the log, can show that (witnesses.py).
+A hash chain cannot show that its start, its end or a whole process is missing. It has no secret
+key, so whoever can edit the log can also compute new hashes. Witnesses, which are log positions
+stored outside the log, can reveal a chain that was cut or rewritten (witnesses.py).
 """
 
 import hashlib
@@ -46,11 +47,10 @@ def build_decision_record(
 ) -> dict[str, object]:
     """The log record of one decision.
 
-    `answer.log_fields` adds the decision's context: agents, sponsors, reviewers, environments,
-    changeRequest, approvals.
+    `answer.log_fields` adds the decision's context, such as the sponsors and the reviewers.
 
-    Pod, node and credential describe the token (KEP-4193). A user who may impersonate others can
-    forge them.
+    The fields `pod`, `node` and `credential` describe the requester's token (KEP-4193). A user who
+    may impersonate others with `extra` values can forge them.
     """
     return {
         **answer.log_fields,
@@ -111,7 +111,7 @@ def extract_credential_fields(user: UserInfo) -> dict[str, object]:
 
 
 def truncate_text(text: str) -> str:
-    """Truncates text from an AdmissionReview, because a forged one may contain megabytes."""
+    """Truncates text from a review, because a forged one may contain megabytes."""
     return text[:_MAX_TEXT_LENGTH]
 
 

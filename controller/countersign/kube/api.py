@@ -1,6 +1,6 @@
 """Protocols for the Kubernetes API and the clock, the API's errors, and parsers for its lists.
 
-The real and the fake implementations pass the same contract tests.
+kube/client.py and kube/clock.py implement the protocols.
 """
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -17,7 +17,7 @@ _TRANSIENT_STATUSES: Final = frozenset({0, 408, 429, *range(500, 600)})
 
 
 class ApiError(CountersignError):
-    """The API server answered with an error, or not at all (`status` 0)."""
+    """The API server answered with an error. `status` is 0 if there was no usable answer."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
@@ -82,11 +82,11 @@ class Api(Protocol):
     ) -> AsyncGenerator[ListPage, None]:
         """List a whole collection page by page.
 
-        Each page fits into the memory of a small pod, however large the objects are.
+        To save memory, the size of a page in bytes is limited, unless it has only one object.
 
         `timeout` applies to each page. With `cached`, read from the API server's watch cache, which
-        answers at once and is as fresh as a watch. Raises ApiError, or another CountersignError if
-        the response is not a list.
+        answers at once but may lag behind, as a watch does. Raises ApiError, or another
+        CountersignError if the response is not a list.
         """
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject: ...

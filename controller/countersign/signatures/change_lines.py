@@ -1,7 +1,7 @@
 """The lines that tell reviewers what a change does: `spec.change.lines` of a ChangeRequest.
 
-They are part of the signed statement (statement.py). Their number and length are limited, so what
-matters for protection comes first, and a line that is cut ends with a digest of the whole line.
+They are part of the signed statement (statement.py). Their number and length are limited, so they
+may not show the whole change. A line that is cut ends with a short digest of the whole line.
 """
 
 import hashlib
@@ -24,7 +24,7 @@ from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 MAX_LINES: Final = 20
 
 _MAX_LINE_LENGTH: Final = 240
-"""Enough for two key fingerprints with their dates, and the longest name of a key."""
+"""Enough for a line of `spec.keys`: the longest name of a key, and two fingerprints with dates."""
 
 _LAST_APPLIED_ANNOTATIONS: Final = (
     "kubectl.kubernetes.io/last-applied-configuration",
@@ -33,7 +33,7 @@ _LAST_APPLIED_ANNOTATIONS: Final = (
 )
 """Annotations in which kubectl, Argo CD, kapp and Fleet store a copy of the whole object.
 
-The digest covers them, but they are too long to show in a diff line.
+The digest of a creation or update covers them, but they are too long to show in a diff line.
 """
 
 _Path: TypeAlias = tuple[str, ...]
@@ -53,8 +53,8 @@ def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
 
     It is limited to 20 lines of 240 characters, plus a count of the omitted lines.
 
-    Changes that affect protection come first, so that a long list of labels or names cannot hide a
-    new key.
+    The fields of the spec come first, and among them those that need only one line. So many labels,
+    or a long list of names, cannot push a Reviewer's new key out of the diff.
     """
     before = dict(_iter_leaf_fields(_select_displayed_fields(old)))
     after = dict(_iter_leaf_fields(_select_displayed_fields(new)))
@@ -79,7 +79,7 @@ def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
 def format_owned_object_lines(
     pvc_names: Sequence[str], workloads: Sequence[OwnedWorkload]
 ) -> tuple[str, ...]:
-    """Return a human-readable line for each object that is deleted with the target."""
+    """Return a line for each PVC and workload that is deleted with the target, up to the limit."""
     names = [f"claim {name}" for name in pvc_names]
     names += [f"{each.kind} {each.namespace}/{each.name}" for each in workloads]
     return _limit_line_count([_join_and_truncate(name, ": ", "deleted with it") for name in names])
@@ -139,7 +139,7 @@ def _iter_leaf_fields(value: Any, path: _Path = ()) -> Iterator[tuple[_Path, Any
 
 def _summarize_reviewer_keys(keys: Any) -> Any:
     """Map a Reviewer's keys from name to fingerprint, so that the approver sees both."""
-    # The API server validates the schema first, so only a forged AdmissionReview has another shape.
+    # Another kind's `spec.keys`, or that in a forged AdmissionReview, may have any shape.
     if not isinstance(keys, list | tuple):
         return keys
     if not all(get_string(key, "name") and get_string(key, "publicKey") for key in keys):
@@ -164,7 +164,10 @@ def _format_value(value: Any) -> str:
 
 
 def _format_field_diff(path: str, before: Any, after: Any) -> Sequence[str]:
-    """Return the diff lines for one field. Of a long list, they show only what has changed."""
+    """Return the diff lines for one field.
+
+    If both values are lists, and too long for one line, only the added and removed items are shown.
+    """
     old = _format_value(before)
     new = _format_value(after)
     are_lists = isinstance(before, list | tuple) and isinstance(after, list | tuple)
@@ -179,7 +182,7 @@ def _format_field_diff(path: str, before: Any, after: Any) -> Sequence[str]:
 def _format_list_diff(path: str, added: Sequence[Any], removed: Sequence[Any]) -> Sequence[str]:
     """Return one line, or one for each item if a list in the spec would otherwise be cut.
 
-    So reviewers can read every exception that an environment gains.
+    So reviewers can read the exceptions that an environment gains, up to the limit on lines.
     """
     left = f"{path}: added {render_canonical_json(added)}"
     right = f"removed {render_canonical_json(removed)}"

@@ -1,4 +1,4 @@
-"""One admission request while it is being answered. Each step of webhook/review.py receives it."""
+"""One admission request while it is being answered. The steps of webhook/review.py share it."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -11,9 +11,10 @@ from countersign.kube.errors import CannotDecideError
 from countersign.webhook.dependencies import WebhookDependencies
 
 LIVE_READ_TIMEOUT: Final = 5.0
+"""The most seconds that one live read may take."""
 
 API_CALL_TIMEOUT: Final = 3.0
-"""The seconds for each API call that opening a change request needs."""
+"""The most seconds for each API call that opening a change request needs."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Creates change requests, and reads the existing one if another replica created it first."""
+"""The webhook's API calls to create, read and annotate change requests."""
 
 from collections.abc import Callable
 
@@ -48,7 +48,7 @@ class ApiChangeRequestStore:
         return True
 
     async def note_rejection(self, name: str, digest: str, *, timeout: float) -> None:
-        """Raises CannotDecideError."""
+        """Note on the change request that a rejection was verified. Raises CannotDecideError."""
         patch = {"metadata": {"annotations": {ANNOTATION_REJECTION: digest}}}
         try:
             await self._api.patch(f"{_PATH}/{name}", patch, timeout=timeout)
@@ -58,7 +58,7 @@ class ApiChangeRequestStore:
     async def get(self, name: str, *, timeout: float) -> ChangeRequest | None:
         """Return the change request, or None. Raises CannotDecideError.
 
-        One that cannot be parsed counts as missing, since Countersign did not write it.
+        One that cannot be parsed counts as missing, as it does in the cache.
         """
         try:
             return parse_change_request(await self._api.get(f"{_PATH}/{name}", timeout=timeout))

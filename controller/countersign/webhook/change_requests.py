@@ -51,7 +51,7 @@ class ChangeRequestStore(RejectionNotes, Protocol):
         """Return the change request with this name, or None. Raises CannotDecideError."""
 
 
-# the maximum number of change requests' targets that are read concurrently
+# the maximum number of targets that one call of `note_deleted_targets` reads
 _MAX_TARGET_READS: Final = 20
 
 # the shortest time between two reads of the same target
@@ -72,7 +72,8 @@ class ChangeRequestOpener:
     """Opens change requests within the limits on pending ones.
 
     A new change request counts towards the limits before it appears in the cache. So this object
-    tracks it until then, at most for the time `remember`.
+    tracks it until then, at most for the time `remember`. It does not know those that other
+    replicas have just opened, so several replicas together can exceed a limit a little.
     """
 
     def __init__(
@@ -100,8 +101,8 @@ class ChangeRequestOpener:
         self._prune_recent_requests(facts)
         own_key = (facts.act.digest, verdict.next_round)
         if _is_round_cached(own_key, facts.snapshot):
-            # This change request has reached the cache since the decision, which was before an
-            # await. So the number of pending requests does not grow.
+            # Another call has opened this change request since the decision was made, and the cache
+            # has it now. So the number of pending requests does not grow.
             return None
         uncached = [request for key, (_, request) in self._recent.items() if key != own_key]
         return find_reached_pending_request_limit(
@@ -118,7 +119,8 @@ class ChangeRequestOpener:
     ) -> None:
         """Find out which of the change requests that fill a limit are for deleted targets.
 
-        Nobody has to review those, so `find_reached_limit` no longer counts them.
+        Nobody has to review those, so `find_reached_limit` then counts them only towards a higher
+        limit (decision/limits.py). One call reads only some of the targets.
         """
         known = {request.target.uid for request in facts.snapshot.requests.values()}
         self._last_read_at = {uid: at for uid, at in self._last_read_at.items() if uid in known}
@@ -165,7 +167,10 @@ class ChangeRequestOpener:
         *,
         timeout: float,
     ) -> OpenedRequest | ReachedLimit:
-        """Create the change request for the verdict's next round. Raises CannotDecideError."""
+        """Create the change request for the verdict's next round, unless a limit is reached.
+
+        Raises the errors of `ChangeRequestStore.create`.
+        """
         # Check the limit on pending change requests again just before writing, since others may
         # have been opened meanwhile.
         if limit := self.find_reached_limit(facts, verdict):
@@ -203,8 +208,8 @@ class ChangeRequestOpener:
     def _prune_recent_requests(self, facts: DecisionFacts) -> None:
         """Stop tracking change requests that are now in the cache, or are too old.
 
-        A concurrent request can be a little later than `facts.now`. One that is much later means
-        that the clock was set back, and is dropped too.
+        An entry's time can be a little after `facts.now`, if a concurrent call has added it. A much
+        later time means that the clock was set back, so that entry is dropped too.
         """
         self._recent = {
             key: (at, request)
@@ -220,7 +225,7 @@ def _is_round_cached(key: tuple[str, int], snapshot: Snapshot) -> bool:
 
 
 async def _is_target_deleted(target: Target, live: LiveReader, timeout: float) -> bool:
-    """Whether the target no longer exists, or is being deleted."""
+    """Whether the target no longer exists, or is being deleted. False if the read fails."""
     try:
         found = await live.read_target(target, timeout=timeout)
     except CannotDecideError:
@@ -238,7 +243,7 @@ def draft_change_request(
 ) -> ChangeRequest:
     """Build the change request for the verdict's next round, without a name.
 
-    Its statement is rendered from all the other fields.
+    Its statement is rendered from the fields that reviewers sign (signatures/statement.py).
     """
     if facts.is_scale_to_zero:  # It deletes nothing, so its change request has no counts.
         losses = UNCOUNTABLE_LOSSES
@@ -263,7 +268,7 @@ def draft_change_request(
 
 
 def count_required_approvals(facts: DecisionFacts, verdict: Unapproved) -> int:
-    """The most approvals that any environment requires of this requester."""
+    """The most approvals that any environment requires, plus one if `needs_extra_approval`."""
     most = max((environment.approvals.required for environment in verdict.environments), default=1)
     if needs_extra_approval(_build_requester(facts.who), facts.snapshot, facts.who):
         return most + 1

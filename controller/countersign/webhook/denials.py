@@ -77,7 +77,10 @@ async def _ask_for_approval(
 
 
 def _answer_dry_run(request: Request, facts: DecisionFacts, verdict: Unapproved) -> AdmissionAnswer:
-    """A dry run opens no change request. Where it is allowed, the denial becomes a warning."""
+    """Answer a dry run that lacks approval. It opens no change request.
+
+    If `is_dry_run_allowed`, it is allowed without a live read, and the denial becomes a warning.
+    """
     name = verdict.change_request.meta.name if isinstance(verdict, AwaitingApproval) else ""
     confirmer = find_confirmer(
         facts.who, facts.change.target, verdict.environments, facts.snapshot, facts.now
@@ -114,8 +117,8 @@ async def _open_change_request(
     def deny(answer: AdmissionAnswer) -> AdmissionAnswer:
         return annotate_answer(request, facts.snapshot, verdict, answer)
 
-    # 1. Check the limits. No limit applies if this change request exists already, or if enough of
-    # the pending ones are for targets that are gone. The cache may show neither.
+    # 1. Check the limits. Before denying, read two things that the cache may not show: whether this
+    # change request exists already, and whether the targets of the pending ones are gone.
     if limit := opener.find_reached_limit(facts, verdict):
         timeout = admission.compute_timeout(API_CALL_TIMEOUT)
         if existing := await opener.read_existing_request(facts, verdict, timeout=timeout):
@@ -142,7 +145,7 @@ async def _open_change_request(
     if not opened.created:
         return opened.request
 
-    # 4. Deny. The state has the reviewers who can approve.
+    # 4. Deny. The message names the reviewers who can approve, and takes them from the state.
     state = evaluate_change_request(opened.request, facts.snapshot, facts.now)
     pending = AwaitingApproval(verdict.environments, change_request=opened.request, state=state)
     return _deny_as_awaiting_approval(request, facts, pending)
@@ -151,7 +154,8 @@ async def _open_change_request(
 async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool:
     """Whether an object with the target's UID exists. Raises CannotDecideError.
 
-    Anybody can post a forged review for an invented object.
+    Whoever can reach the webhook's port can post a forged review for an invented object. A creation
+    or a request for access is not checked, and gives True.
     """
     target = facts.change.target
     if get_change_operation(facts.change) is Operation.CREATE:
@@ -174,7 +178,10 @@ async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool
 
 
 async def count_losses(admission: Admission, facts: DecisionFacts) -> Losses:
-    """What the change would delete, for a new change request. Raises CannotDecideError."""
+    """What the change would delete, for a new change request. Raises CannotDecideError.
+
+    The count may be slightly out of date. The live read counts again before an allow.
+    """
     target = facts.change.target
     if not isinstance(facts.change, Deletion):
         return UNCOUNTABLE_LOSSES
@@ -193,7 +200,7 @@ def deny_invalid_custom_resource(request: Request, evaluation: Evaluation) -> Ad
 def answer_after_error(admission: Admission, answer: AdmissionAnswer) -> AdmissionAnswer:
     """Deny after an error, but allow a revocation if the failure is ours.
 
-    The record names the requester, if the cache can identify them.
+    If the cache is usable, the record also names the requester's AgentIdentities and sponsors.
     """
     request = admission.request
     verdict: AllowVerdict | DenyVerdict = DenyVerdict(answer.reason)
@@ -206,7 +213,7 @@ def answer_after_error(admission: Admission, answer: AdmissionAnswer) -> Admissi
         snapshot = admission.dependencies.state.snapshot()
         return annotate_answer(request, snapshot, verdict, answer)
     except CannotDecideError:
-        pass  # the cache is not synced, which is usually the reason for this denial
+        pass  # the cache is not usable, which may well be the error that led here
     except Exception:  # noqa: BLE001  # the answer stands, even with an unknown requester
         _log.exception("finding the requester of review %s failed", request.uid)
     return replace(answer, audit={"decision": decision, "reason": answer.reason.value})

@@ -33,7 +33,7 @@ from countersign.webhook.evaluate import ProtectedRequest
 async def classify_scale_down(
     admission: Admission, change: StatefulSetShrink, snapshot: Snapshot
 ) -> ProtectedRequest | AdmissionAnswer:
-    """Deny an agent's change that would delete a StatefulSet's PVCs.
+    """Deny an agent's change after which a StatefulSet may delete its PVCs.
 
     No approval is offered, since the agent can set the PVCs to be retained instead. Any other
     request is allowed, unless it also counts as a deletion or scales to zero.
@@ -68,7 +68,8 @@ async def classify_scale_to_zero(
 ) -> ProtectedRequest | AdmissionAnswer:
     """Treat a request for the subresource `scale` like an update of the workload itself.
 
-    So one approval covers both ways to scale it to zero.
+    So one approval covers both ways to scale it to zero. The request is denied if the workload is
+    gone, or another one has its name.
     """
     request = admission.request
     workload = await admission.read_target(target)
@@ -86,7 +87,8 @@ async def deny_if_scale_to_zero_deletes_pvcs(
 ) -> AdmissionAnswer | None:
     """Deny a scale to zero that would delete PVCs, even with an approval.
 
-    The change request does not list them as losses, and their volumes would not be retained.
+    The change request does not list them as losses, and their volumes would not be retained. Own
+    work is denied too. The callers skip this check for any other allow, such as by break-glass.
     """
     request = admission.request
     old = request.old_object
