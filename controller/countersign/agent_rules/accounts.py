@@ -1,8 +1,7 @@
 """Evaluates requests that lend an agent a ServiceAccount: a workload, a token, a shell in a pod.
 
-Reviewers can approve access that expires and allows no further escalation. Nobody can approve
-access that leads to Countersign's custom resources, its admission policies and webhooks, or a
-second human's identity.
+Reviewers can approve the use of a privileged ServiceAccount, unless it could lead to further
+privileges (docs/reference/decision-rules.md, Access that reviewers can approve).
 """
 
 from collections.abc import Callable, Collection
@@ -47,8 +46,8 @@ def identify_agent_from_user(user: UserInfo, snapshot: Snapshot) -> Agent | None
     """Return the user as an agent to which the agent rules apply, or None.
 
     Unlike `ActorDirectory.identify_user`, this also counts an unregistered ServiceAccount in a
-    namespace that is reserved for agents. Such an agent has no sponsor, and its username stands in
-    for the name of an AgentIdentity.
+    namespace whose label `accounts` reserves it for agents, except in the `kube-…` namespaces. Such
+    an agent has no sponsor, and its username stands in for the name of an AgentIdentity.
     """
     who = snapshot.directory.identify_user(user)
     if isinstance(who, Agent):
@@ -147,7 +146,7 @@ def _identify_used_account_as_agent(context: RuleContext) -> Agent | None:
 
 
 def _has_all_identities_of(other: Agent, who: Agent | Human) -> bool:
-    """If so, the requester's sponsors cannot approve the other agent's changes either."""
+    """If so, the sponsors that these identities list cannot approve for `other` either."""
     return isinstance(who, Agent) and set(who.identities) <= set(other.identities)
 
 
@@ -161,11 +160,12 @@ def build_privileged_account_cel_filter(
     """Return a rule's `narrow`, which builds a CEL prefilter for the ServiceAccount's name.
 
     The filter is true if the ServiceAccount is privileged or an agent's, and is not the requester's
-    own.
+    own. It can be true for other ServiceAccounts too. It can miss one that has become
+    privileged since the operator compiled the filter.
 
-    With `check_authorizer`, the CEL also asks the API server's authorizer about the two most common
-    permissions, since the ServiceAccount may have gained them meanwhile. An expression's cost limit
-    allows two such checks (k8s.io/apiserver pkg/apis/cel/config.go).
+    To narrow that gap, `check_authorizer` makes the CEL ask the API server's authorizer whether the
+    ServiceAccount may delete PVCs or its namespace. An expression's cost limit allows two such
+    checks (k8s.io/apiserver pkg/apis/cel/config.go).
     """
 
     def render_filter_cel(inputs: RuleFilterInputs) -> str:
@@ -175,7 +175,7 @@ def build_privileged_account_cel_filter(
         is_listed = inputs.render_namespaced_name_match_cel(listed, "name")
         # Matching the suffix `-controller` keeps the CEL expression shorter than listing every
         # ServiceAccount name. The webhook then checks which of the matching accounts are really
-        # built-in controllers.
+        # built-in controllers. An admission policy that replaces the webhook denies them all.
         others = {name for _, name in BUILT_IN_ACCOUNTS if not name.endswith("-controller")}
         is_built_in = f'{namespace} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {inputs.render_in_list_cel(others, "name")})'
         conditions = [is_listed, is_built_in]

@@ -28,6 +28,7 @@ class RuleContext:
     who: Agent | Human
     snapshot: Snapshot
     privileged_accounts: PrivilegedAccounts
+    """Only the built-in controllers, unless the rule needs the others (webhook/rule_lookups.py)."""
     related_object: JsonObject | None = None
     """The object that `AgentRule.reads` names, or None if it does not exist."""
     account: str = ""
@@ -47,7 +48,7 @@ class RuleLookup(Enum):
     CONSUMERS = auto()
     """The Kustomizations and HelmReleases that deploy from the requested source."""
     SUSPENSION = auto()
-    """Who suspended the requested object."""
+    """Whether the requester suspended the requested object."""
     TRIGGERED_DELETION = auto()
     """Whether another tool may delete data because of the update's labels and annotations."""
 
@@ -94,7 +95,8 @@ class RuleFilterInputs:
     ) -> str:
         """Return CEL that checks whether `name_cel`, in the request's namespace, is in `names`.
 
-        The name `*` stands for all objects in its namespace.
+        The name `*` stands for all objects in its namespace. If `names` is too long, the CEL
+        matches more objects.
         """
         whole_namespaces = {namespace for namespace, name in names if name == "*"}
         singles = {(namespace, name) for namespace, name in names if name != "*"}
@@ -110,7 +112,8 @@ class AgentRule:
     """One agent rule. It applies to a request if `on` and `when` match.
 
     The request is then denied with `denial_message`, unless the rule has an `evaluator`, which
-    decides instead.
+    decides instead. Where an admission policy replaces the webhook, no `evaluator` runs, and the
+    policy denies what `narrow` matches (agent_rules/match_conditions.py).
     """
 
     name: str
@@ -120,7 +123,10 @@ class AgentRule:
     when: CelTerm = ALWAYS
     evaluator: Callable[[RuleContext], Finding] | None = None
     narrow: Callable[[RuleFilterInputs], str] | None = None
-    """Builds a CEL prefilter, which must match every request that `evaluator` would not allow."""
+    """Builds a CEL prefilter. The API server sends a request for this rule only if that matches.
+
+    So it should match every request that `evaluator` would not allow.
+    """
     reads: Callable[[Request], Target] | None = None
     """Names an object that the webhook must read for this rule, such as the pod of an `exec`."""
     account: CelTerm | None = None
@@ -134,7 +140,7 @@ class AgentRule:
     Other rules only warn in that case.
     """
     cloud: bool = False
-    """Whether the rule only applies if `account` is registered as a cloud account.
+    """Whether the rule only applies if `account` is a cloud account whose use requires approval.
 
     Such a rule also applies to people who need approval.
     """

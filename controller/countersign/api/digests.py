@@ -31,8 +31,9 @@ def hash_canonical_json(value: Any) -> str:
 def compute_deletion_digest(old_object: JsonObject, *, generation: bool = False) -> str:
     """Return the digest for a deletion, which covers spec, finalizers and ownerReferences.
 
-    So a cascading deletion that is added later invalidates the approval. With `generation`, it
-    covers `metadata.generation` too, so that changing the spec and changing it back does as well.
+    So an approval becomes invalid if the object gets a finalizer that would delete more with it.
+    With `generation`, the digest covers `metadata.generation` too, so that changing the spec and
+    changing it back also invalidates the approval.
     """
     metadata = get_mapping(old_object, "metadata")
     covered: dict[str, Any] = {
@@ -48,8 +49,9 @@ def compute_deletion_digest(old_object: JsonObject, *, generation: bool = False)
 def compute_write_digest(obj: JsonObject, *, generation: bool = False) -> str:
     """Return the digest of an object before or after a create or update.
 
-    It covers everything except the status, the metadata that the API server sets, and Countersign's
-    own labels and annotations. With `generation`, it covers `metadata.generation` too.
+    It covers everything except the status, the metadata that the API server sets, and the labels
+    and annotations under `kube-countersign.dev/`. With `generation`, it covers
+    `metadata.generation` too.
     """
     metadata = {
         key: value
@@ -76,5 +78,5 @@ def compute_write_digest(obj: JsonObject, *, generation: bool = False) -> str:
 
 
 def has_countersign_prefix(key: str) -> bool:
-    """Whether a label key, annotation key or apiVersion belongs to Countersign's API group."""
+    """Whether a key or apiVersion has our API group as its prefix. A subdomain does not count."""
     return key.partition("/")[0] == GROUP

@@ -1,8 +1,9 @@
 """Typed access to the `status` object of our custom resources.
 
 Some facts are stored twice: as fields, and as a sentence that released plugins parse
-(api/sentences.py). A reader uses the fields if they agree with the sentence. They are absent if an
-earlier operator wrote the status, and stale if one has changed it since, as during an upgrade.
+(api/sentences.py). An earlier version of the operator writes only the sentence. So the fields can
+be absent, or stale, as during an upgrade. If they are absent, a reader parses the sentence. For the
+retention and the bypasses, it also does so if the fields disagree with the sentence.
 """
 
 from datetime import date
@@ -47,7 +48,10 @@ class RequestProgress(NamedTuple):
     """How far the operator has got with a change request."""
 
     outcome: Outcome | None
-    """None until the operator has written a status, although the API server defaults to Pending."""
+    """None until the operator has written a status, or if this version does not know the value.
+
+    The API server's default is Pending, so only a `message` shows that the operator has written it.
+    """
     has_losses: bool
     has_retention: bool
     has_review: bool
@@ -145,7 +149,7 @@ def build_loss_status_fields(losses: LossList) -> Json:
 
 
 def read_losses_from_status(status: JsonObject) -> LossList:
-    """Every operator writes the losses only once, so the fields cannot be stale."""
+    """The losses are written once and never changed, so their fields cannot be stale."""
     if not (fields := get_mapping(status, "lossDetails")):
         return sentences.parse_deletion_loss_lines(get_list(status, "losses"))
     losses = tuple(

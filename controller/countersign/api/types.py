@@ -34,7 +34,7 @@ class ProtectFrom(StrEnum):
 
 
 class Protect(StrEnum):
-    """What an environment protects: all of its resources, or only those that hold data."""
+    """Whether an environment protects only data, or also workloads, Services, routes and nodes."""
 
     EVERYTHING = "Everything"
     DATA = "Data"
@@ -138,7 +138,7 @@ class Reviewer:
     confirming_keys: tuple[ReviewerKey, ...] = ()
     """Keys with which this person confirms their own requests. They approve nobody else's."""
     known_as: frozenset[str] = field(init=False, repr=False, compare=False)
-    """The casefolded usernames (usernames.py), which show whether this person may not approve."""
+    """The casefolded usernames (usernames.py), for checks that restrict this person."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "known_as", frozenset(map(casefold_username, self.usernames)))
@@ -202,7 +202,8 @@ class ApprovalRules:
 class Lockdown:
     """The state after somebody tampered with an admission policy or the webhook configuration.
 
-    Agents are then denied every change that an environment in Enforce mode protects.
+    It begins only if the Helm value `lockdownAfterTampering` is set. Agents are then denied every
+    change that an environment in Enforce mode protects.
     """
 
     incident: str
@@ -237,7 +238,10 @@ class ProtectedEnvironment:
     exclude: tuple[str, ...] = ()
     """Namespaces that are left out, although the selector matches them."""
     exceptions: tuple[Subject, ...] = ()
-    """The people and machines in `spec.except`, who need no approval."""
+    """The people and machines in `spec.except`, whom this environment exempts.
+
+    A few changes to our custom resources need approval all the same (decision/config_changes.py).
+    """
     own_work: timedelta | None = None
     """How long a requester may delete what they created without approval. None for never."""
     protect: Protect = Protect.EVERYTHING
@@ -255,7 +259,10 @@ class ProtectedEnvironment:
     """From the status, which only the operator writes."""
     glass: BreakGlass | None = None
     keep_deleted: timedelta = DEFAULT_KEEP_DELETED
-    """How long data can be restored after an approved deletion. Zero disables retention."""
+    """How long data can be restored after an approved deletion.
+
+    If several environments apply, the longest time counts. If that is zero, nothing is retained.
+    """
     people_confirm: bool = False
     """Whether people may confirm their own requests by touching a hardware key or passkey."""
     cloud_accounts: tuple[CloudAccount, ...] = ()
@@ -296,7 +303,10 @@ class Target:
 
     @property
     def is_service_account_access(self) -> bool:
-        """Whether it is the use of a ServiceAccount, as by `pods/exec`, and no stored object."""
+        """Whether it is the target of an `AccessRequest`, and not a stored object.
+
+        Most are uses of a ServiceAccount, like `pods/exec`. Some are not, like `secrets/erase`.
+        """
         return "/" in self.resource
 
     @property
@@ -309,13 +319,16 @@ class Change:
     """What a protected change does to its target: `spec.change` of a ChangeRequest."""
 
     old: str = ""
-    """The digest of the object before the change, `sha256:<hex>`. Empty for a creation."""
+    """The digest of the stored object, `sha256:<hex>`. Empty if the operation is CREATE."""
     new: str = ""
     """The digest of what is written. A deletion has one only if a label or annotation causes it."""
     lines: tuple[str, ...] = ()
     """The human-readable description of the change."""
     replicas: int | None = None
-    """The replica count of the object before the change. The signature does not cover it."""
+    """For the deletion of a Deployment or StatefulSet: the replica count that `old` was made with.
+
+    The signature does not cover it (decision/scale_to_zero.py).
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -342,28 +355,28 @@ class Losses:
     volumes: int | None = None
     load_balancers: int | None = None
     pvcs: tuple[str, ...] = field(default=(), compare=False)
-    """The names of the PVCs that would be deleted with their owner."""
+    """The names of the PVCs that the target owns. NAMESPACE/NAME if it is cluster-scoped."""
     namespaces: tuple[str, ...] = field(default=(), compare=False)
-    """The namespaces of those PVCs."""
+    """The namespaces of those PVCs, and the namespaces that the target owns."""
     creators: frozenset[str] | None = field(default=None, compare=False)
     """The creators of the objects that would be lost, or None if they were not looked up.
 
     "" stands for an unknown creator.
     """
     data_creators: frozenset[str] | None = field(default=None, compare=False)
-    """The creators of those objects in a namespace that always own data, such as Kafka topics."""
+    """For a namespace: the creators of its objects whose kind owns data, such as Kafka topics."""
     is_confirmed_owner: bool = field(default=False, compare=False)
-    """Whether the target is known to own at least one of the PVCs.
+    """Whether the ownerReferences of at least one PVC or namespace lead to the target.
 
-    The other PVCs have owners that could not be read.
+    `pvcs` also has PVCs that only a label links to the target, or whose owners could not be read.
     """
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each creator, with the name of one object that they created."""
     workloads: tuple[OwnedWorkload, ...] = field(default=(), compare=False)
-    """The workloads that the target owns. They are looked up only if its kind is not protected."""
+    """The workloads that the target owns. Not looked up for the kinds in protected_kinds.py."""
 
     def exceed(self, approved: "Losses") -> bool:
-        """Whether more would be lost than the reviewers approved."""
+        """Whether a count is higher than the approved one. Unknown volumes count as zero."""
         if (self.volumes or 0) > (approved.volumes or 0):
             return True
         # Older change requests for a Service did not count its load balancer.
@@ -382,7 +395,7 @@ class Requester:
     key: str
     """Identifies the requester in the signed act (docs/reference/signature-format.md, The act)."""
     agents: tuple[str, ...] = ()
-    """Sorted, like `sponsors`."""
+    """The sorted names of the matching AgentIdentities. Empty for people and machines."""
     sponsors: tuple[str, ...] = ()
 
 
@@ -402,7 +415,7 @@ class ChangeRequest:
     statement: str | None = ""
     """The stored statement. The cache sets it to None if the other fields give the same text."""
     executed: bool = False
-    """Whether the status says `Executed`. This can only end a round, and never allows a request."""
+    """Whether the status says `Executed`. That ends the round, unless the operation is DELETE."""
     undone: bool = False
     """Whether the status says that people have undone the change. That ends the round."""
     expiry_reason: str = ""
@@ -412,7 +425,10 @@ class ChangeRequest:
     verified_rejection: str = ""
     """The digest of the rejection that the webhook has verified, if any."""
     sponsor_usernames: tuple[str, ...] = field(default=(), compare=False)
-    """The sponsors' usernames, so that admission policies can let them withdraw the request."""
+    """The sponsors' usernames, so that admission policies can let them withdraw the request.
+
+    They are written to an annotation, but not parsed from it. So a parsed request has none.
+    """
 
     @property
     def is_scale_to_zero(self) -> bool:
@@ -443,8 +459,8 @@ class Approval:
 class Namespace:
     """The parts of a Namespace that decisions need.
 
-    The cache holds only the labels and annotations that decisions read, since the others can add
-    up to megabytes.
+    The cache holds only a few of its labels and annotations (cache/store.py), since the others can
+    add up to megabytes.
     """
 
     meta: Meta

@@ -2,8 +2,8 @@
 
 Objects are parsed once, and indexed for admission decisions. A Snapshot refers to the cache's own
 dictionaries instead of copying them, so it shows new change requests, approvals and namespaces at
-once. It is rebuilt only when something changes from which it derives an index or the cluster's
-identity.
+once. It is rebuilt when an AgentIdentity, a Reviewer or a ProtectedEnvironment changes, because it
+has its own indexes of these. A change of kube-system, the cluster's identity, rebuilds it too.
 """
 
 import logging
@@ -46,12 +46,12 @@ _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
     "approvals": wire.parse_approval,
     "namespaces": wire.parse_namespace,
 }
-# An unparsable object of these kinds could change a decision, so Countersign denies protected
-# requests until it can parse all of them.
+# These kinds say who needs approval and who may approve, so there is no snapshot while one of their
+# objects cannot be parsed. An unparsable object of another kind is only left out.
 _CRITICAL_RESOURCES: Final = ("agentidentities", "reviewers", "protectedenvironments")
 _CLUSTER_NAMESPACE: Final = "kube-system"
 _CACHED_ANNOTATIONS: Final = (ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS)
-_MAX_ANNOTATION_LENGTH: Final = 4096  # Longer than any annotation that Countersign writes
+_MAX_ANNOTATION_LENGTH: Final = 4096  # More than the operator writes into `environments`
 
 
 class ClusterCache:
@@ -96,7 +96,8 @@ class ClusterCache:
         """The current view of the cache.
 
         Read it before the next await, because the cache may change then. Raises CannotDecideError
-        if it cannot be trusted.
+        if an object of `_CRITICAL_RESOURCES` is unparsable, or if kube-system is not cached yet.
+        `WatchedState` (informer.py) checks that the cache is fresh.
         """
         for plural in _CRITICAL_RESOURCES:
             if self._unreadable[plural]:
@@ -203,7 +204,7 @@ def _compact_change_request(request: ChangeRequest) -> ChangeRequest:
 
 @lru_cache(maxsize=4096)
 def _intern_value(value: T) -> T:
-    """Returns the first instance seen of an equal value, so that equal values share memory."""
+    """Returns an equal value that was seen recently, if any, so that both share memory."""
     return value
 
 

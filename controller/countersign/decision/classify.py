@@ -29,12 +29,12 @@ PODS: Final = GroupResource("", "pods")
 
 @dataclass(frozen=True, slots=True)
 class UnprotectedRequest:
-    """No rule covers this request."""
+    """An update of a namespace that changes no label and adds no owner. It is allowed."""
 
 
 @dataclass(frozen=True, slots=True)
 class UnrecognizedRequest:
-    """A request that Countersign cannot interpret. It is denied; `why` says what is missing."""
+    """A request that Countersign cannot interpret. It is denied with the message `why`."""
 
     why: str
 
@@ -49,17 +49,21 @@ class Deletion:
 
     target: Target
     digests: Change
-    """What an approval must cover of the target. It becomes the ChangeRequest's `spec.change`."""
+    """What an approval of the deletion must cover of the target (`spec.change` of its request)."""
     labels: Mapping[str, str]
     """Those of the old object, like `annotations`."""
     annotations: Mapping[str, str]
     protecting_namespace: str
-    """The namespace whose environments apply. For a PersistentVolume, that of its PVC."""
+    """The namespace whose environments apply: the target's, or that of a PersistentVolume's PVC.
+
+    It is "" for other cluster-scoped objects, including a Namespace.
+    """
     scale_to_zero: Change | None = None
     """If the request only scales to zero: the digests of that act, which replace `digests`.
 
     `bind_workload_deletion` sets it after the classification (decision/scale_to_zero.py). The same
-    environments apply as to a deletion, but an approval of this act does not cover one.
+    environments apply as to a deletion that removes no PVCs. An approval of this act does not cover
+    a deletion.
     """
 
     @property
@@ -89,7 +93,7 @@ class NamespaceRelabel:
 class ConfigResourceWrite:
     """A write to an AgentIdentity, a Reviewer or a ProtectedEnvironment.
 
-    `generated` means that the API server generated its name (generateName).
+    `generated` means that the new object has a generateName, and that the request has no name.
     """
 
     target: Target
@@ -104,7 +108,10 @@ class ConfigResourceWrite:
 
 @dataclass(frozen=True, slots=True)
 class StatefulSetShrink:
-    """A change after which a StatefulSet may lose PVCs: fewer replicas, or an autoscaler."""
+    """A change after which a StatefulSet may lose PVCs.
+
+    It creates the StatefulSet, updates its subresource `scale`, or writes an autoscaler for it.
+    """
 
     target: Target
     """The object that the request writes: the StatefulSet, or its autoscaler."""
@@ -118,9 +125,10 @@ class StatefulSetShrink:
 
 @dataclass(frozen=True, slots=True)
 class ScaleToZero:
-    """A request to the `scale` subresource that removes the last replica.
+    """A request to a Deployment's `scale` subresource that removes the last replica.
 
-    It does not contain the workload object, which `parse_deletion` needs.
+    It does not contain the workload object, which `parse_deletion` needs. The same request for a
+    StatefulSet is a `StatefulSetShrink`.
     """
 
     target: Target
@@ -166,10 +174,12 @@ ProtectedChange: TypeAlias = Deletion | NamespaceRelabel | ConfigResourceWrite |
 def classify_request(request: Request) -> Classified:
     """The class of a request; `UnrecognizedRequest` if no case fits.
 
-    All kinds of objects have the same class for deletions: decision/coverage.py tells them apart.
+    Deleting an object is a `Deletion` whatever its kind, except for our custom resources.
+    decision/coverage.py tells the kinds apart.
 
     This relies on the API server's match conditions (policies/webhooks/), which send us no ordinary
-    updates. So an update that has no class of its own counts as a `Deletion`.
+    updates. So an update of another API group's object counts as a `Deletion` too, unless it has a
+    class of its own.
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
         return PodExec(_build_target(request))
@@ -263,7 +273,7 @@ def _get_owner_uids(document: JsonObject | None) -> set[str]:
 
 
 def is_only_scale_to_zero(request: Request) -> bool:
-    """Whether the request scales to zero and nothing more."""
+    """Whether the update sets zero replicas, and adds no owner. It may change other fields too."""
     return has_zero_replicas(request) and not _adds_owner_reference(request)
 
 

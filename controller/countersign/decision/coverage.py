@@ -52,8 +52,8 @@ def find_environments_for_deletion(
 ) -> Environments:
     """The environments that cover a deletion by this requester.
 
-    `losses` are the target's, or None if they were not counted. Raises CannotDecideError if a
-    namespace's labels are unknown.
+    `losses` are the target's, or None if they were not counted. Raises UnknownNamespaceError, a
+    CannotDecideError, if the snapshot lacks the namespace that contains the target.
     """
     target = deletion.target
     kind = deletion.kind
@@ -96,7 +96,8 @@ def find_environments_for_deletion(
 
 def _may_destroy_volumes(losses: Losses | None) -> bool:
     if losses is None:
-        return False  # This is provisional: the live read counts before anything is allowed.
+        # A live read counts the losses before a deletion is allowed. A scale to zero has none.
+        return False
     if losses.volumes is None:
         return True  # Counting has given no number, so assume that there is data.
     return losses.volumes > 0
@@ -110,7 +111,7 @@ def _is_undo_data(deletion: Deletion) -> bool:
 
 
 def _find_environments_for_undo_data(deletion: Deletion, snapshot: Snapshot) -> Environments:
-    """The ConfigMap's annotation names the environments that protect it."""
+    """`default`, those that the ConfigMap's annotation names, and those that list ConfigMaps."""
     named = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
     found = tuple(
         each
@@ -121,7 +122,10 @@ def _find_environments_for_undo_data(deletion: Deletion, snapshot: Snapshot) -> 
 
 
 def _find_environments_for_crd(name: str, snapshot: Snapshot) -> Environments:
-    """Deleting a CRD deletes all its objects, so the environments that protect their kind apply."""
+    """`default`, and the environments that list the CRD's kind, whose objects go with the CRD.
+
+    If the kind is known to own data, all environments apply.
+    """
     found = tuple(
         each
         for each in snapshot.environments.values()
@@ -154,7 +158,7 @@ def find_environments_exited_by_label_change(
 
 
 def find_environments_for_service_account_use(namespace: str, snapshot: Snapshot) -> Environments:
-    """The environments whose reviewers approve the use of a ServiceAccount.
+    """The environments that cover an `AccessRequest`, such as the use of a ServiceAccount.
 
     These are the namespace's environments, if one of them enforces; else `default`, if it enforces;
     else all environments. Those that list a cloud account in the namespace are added.
@@ -233,7 +237,8 @@ def are_workloads_protected(
 ) -> bool:
     """Whether this requester needs approval to delete workloads, and their Services and routes.
 
-    Machines never do, because they replace these objects routinely.
+    Machines do not, because they replace these objects routinely. An object that owns data, or
+    whose kind the environment lists, is protected whatever this returns.
     """
     match who:
         case Agent():
@@ -247,7 +252,7 @@ def are_workloads_protected(
 def find_reviewer_environments(
     reviewer: Reviewer, snapshot: Snapshot, *, for_self_confirmation: bool = False
 ) -> Environments:
-    """The environments for which this Reviewer could approve, always including `default`.
+    """The environments for which this Reviewer could approve, and `default` if it exists.
 
     With `for_self_confirmation`, also those that accept confirmations, regardless of teams.
     """

@@ -1,6 +1,7 @@
 """The admission decision: one pure function of all known facts.
 
-It denies by default (invariant 1).
+It denies by default (invariant 1). Its verdict is not yet the answer: the webhook can still deny an
+allowed change (webhook/allows.py), and allows some dry runs that lack approval.
 """
 
 from collections.abc import Mapping
@@ -75,7 +76,7 @@ class DecisionFacts:
     """How long after a rejection the same act cannot be requested again."""
     applicable: ApplicableEnvironments
     namespace: Namespace | None = None
-    """The target's namespace, if it has one."""
+    """The namespace that contains the target. None for a cluster-scoped target."""
     created: datetime | None = None
     """The target's creationTimestamp."""
     losses: Mapping[Target, Losses] = field(default_factory=dict)
@@ -331,7 +332,7 @@ def find_latest_change_request(act_digest: str, snapshot: Snapshot) -> ChangeReq
 
 
 def get_permanent_losses(facts: DecisionFacts) -> Losses | None:
-    """What the change would destroy permanently. None if that has not been counted yet."""
+    """The PVCs and load balancers that the change deletes. None if they are not counted yet."""
     if not isinstance(facts.change, Deletion) or facts.is_scale_to_zero:
         return Losses(volumes=0, load_balancers=0)
     fixed = get_fixed_losses(facts.change.target)
@@ -343,6 +344,7 @@ def get_permanent_losses(facts: DecisionFacts) -> Losses | None:
 def may_be_own_work(facts: DecisionFacts) -> bool:
     """Whether an environment may allow the change as own work.
 
-    A live read must confirm that, even if the change is allowed for another reason.
+    A live read must confirm that even for an approved change, because the approval of such an
+    environment is not required (webhook/live_decision.py).
     """
     return any(_is_own_work(each, facts) for each in facts.applicable.environments)

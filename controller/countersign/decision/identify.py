@@ -94,7 +94,7 @@ _MAX_CACHED_USERNAMES: Final = 10_000
 class Agent:
     username: str
     identities: tuple[str, ...]
-    """The names of the matching AgentIdentities, sorted like `sponsors`."""
+    """The sorted names of the matching AgentIdentities."""
     sponsors: tuple[str, ...]
     key: str
     """Identifies the requester in the signed act (docs/reference/signature-format.md, The act)."""
@@ -116,7 +116,7 @@ class Human:
 class Machine:
     username: str
     builtin: bool
-    """Whether it is one of Kubernetes' own controllers."""
+    """Whether it is one of kube-controller-manager's identities (`BUILTIN_CONTROLLERS`)."""
 
     @property
     def key(self) -> str:
@@ -243,7 +243,7 @@ def get_exact_username(subject: Subject) -> str:
 def subject_matches_user(subject: Subject, user: UserInfo) -> bool:
     """Whether all fields of an agent's subject match the user.
 
-    Usernames are compared case-insensitively.
+    The name of a User ignores case. ServiceAccounts, groups and `extra` values must match exactly.
     """
     if subject.kind is SubjectKind.USER:
         is_named = matches_username_pattern(subject.name, user.username)
@@ -255,7 +255,7 @@ def subject_matches_user(subject: Subject, user: UserInfo) -> bool:
 def subject_matches_user_exactly(subject: Subject, user: UserInfo) -> bool:
     """Like `subject_matches_user`, but case-sensitive.
 
-    This is for exceptions, which must not match more users than the team listed.
+    This is for an environment's `except`, which must not exempt more users than it lists.
     """
     return _subject_name_matches(subject, user) and _groups_and_extra_match(subject, user)
 
@@ -339,7 +339,8 @@ def _build_agent(user: UserInfo, matched: list[_Entry]) -> Agent:
 def _build_agent_key(username: str, matched: list[_Entry]) -> str:
     """The agent's name in the act: normally its username.
 
-    If that changes with each session, or humans have it too, the matched subjects are used instead.
+    If every matched subject is a glob or a group, or has further conditions, the username may
+    change with each session, or people may have it too. The subjects are then used instead.
     """
     for _, subject in matched:
         if _is_single_user_subject(subject) and not _has_group_or_extra_condition(subject):

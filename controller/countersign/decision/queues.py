@@ -47,7 +47,7 @@ class RequestQueues:
             insort(self._queues[queue], request, key=_EXPIRY)
 
     def remove(self, request: ChangeRequest) -> None:
-        """Remove a request that was added before."""
+        """Remove a request. It must be the very object that was added, not an equal one."""
         for queue in list_queue_keys(request.requester):
             entries = self._queues[queue]
             place = bisect_left(entries, request.expires_at, key=_EXPIRY)
@@ -58,6 +58,6 @@ class RequestQueues:
                 del self._queues[queue]
 
     def list_unexpired(self, queue: QueueKey, now: datetime) -> list[ChangeRequest]:
-        """The change requests in the queue that have not expired."""
+        """The queue's change requests that expire after `now`, even if they have ended early."""
         entries = self._queues.get(queue, [])
         return entries[bisect_right(entries, now, key=_EXPIRY) :]

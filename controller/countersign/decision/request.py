@@ -35,15 +35,16 @@ class Request:
     subresource: str
     namespace: str
     name: str
-    """May be empty, for deletecollection and generateName."""
+    """Empty for a deletecollection. With generateName, it is empty only in mutating admission."""
     user: UserInfo
     object: JsonObject | None
     old_object: JsonObject | None
     dry_run: bool
     is_revocation: bool = False
-    """Whether the API server sent it as a rejection, or as the removal of a key.
+    """Whether it came through the webhook entry for rejections and removals of keys.
 
-    It would also allow these without an answer (policies/revocations.py).
+    That entry fails open, so the API server would also allow the request if we did not answer
+    (policies/revocations.py).
     """
 
     @property

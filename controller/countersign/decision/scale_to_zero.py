@@ -1,4 +1,4 @@
-"""Binds approvals of workloads to everything but their replica count.
+"""Keeps the approval to delete a Deployment or StatefulSet valid when its replica count changes.
 
 Scaling to zero is approved as its own act (docs/reference/decision-rules.md, Scaling to zero).
 
@@ -35,11 +35,11 @@ def bind_workload_deletion(
 ) -> Deletion:
     """Return the deletion of a workload with the digests that an approval must have.
 
-    1. If this requester has asked for the deletion before, it gets that request's digest, so that a
-       changed replica count does not make a new act.
+    1. If this requester has an unexpired change request for the deletion, and `matches_live_target`
+       holds, it gets that request's digest. So a changed replica count does not make a new act.
     2. If the request only scales to zero, it also gets the digests of that act, in `scale_to_zero`.
 
-    Any other deletion is returned unchanged.
+    A deletion of a kind that cannot be scaled, or by another tool, is returned unchanged.
     """
     live = request.old_object
     if live is None or deletion.kind not in SCALABLE_KINDS or deletion.is_triggered:
@@ -82,7 +82,10 @@ def matches_live_target(request: ChangeRequest, live: JsonObject) -> bool:
 
 
 def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
-    """Whether the target of a deletion or a scale to zero still exists, but has changed."""
+    """Whether the target of a deletion or a scale to zero still exists, but has another digest.
+
+    Our custom resources are not checked.
+    """
     if request.operation != Operation.DELETE and not request.is_scale_to_zero:
         return False
     if request.target.kind in CONFIG_KINDS or get_uid(live) != request.target.uid:
@@ -91,7 +94,7 @@ def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool
 
 
 def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if the target has changed, so that an approval would be useless."""
+    """Raises ApprovalRefused if `is_request_outdated`, because an approval would be useless."""
     if is_request_outdated(request, live):
         raise ApprovalRefused(
             ApprovalFault.ENDED,

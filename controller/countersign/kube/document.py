@@ -1,4 +1,4 @@
-"""Reads JSON objects from the API server, and writes them back exactly.
+"""Parses JSON, reads fields from it, and renders the canonical JSON from which digests are made.
 
 Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received
 (docs/reference/signature-format.md).
@@ -33,7 +33,7 @@ class ExactNumber(float):
 
 
 def parse_json(raw: bytes | bytearray | str) -> Any:
-    """Parse JSON so that `render_canonical_json` can write every number back as it was received.
+    """Parse JSON so that `render_canonical_json` can write a number like `1.50` back unchanged.
 
     Raises ValueError for invalid JSON, and also for JSON that is nested too deeply.
     """

@@ -28,7 +28,10 @@ _KIND_NAMES: Final = {
 
 @dataclass(frozen=True)  # cached_property needs a class without slots
 class Act:
-    """What an approval covers: one change of one object, as the object is now, by one requester."""
+    """What reviewers approve: one change of one object, by one requester.
+
+    The digests in `change` bind it to parts of the object's contents (api/digests.py).
+    """
 
     cluster_uid: str
     operation: str

@@ -42,7 +42,7 @@ _TWO_APPROVALS_DENIAL = "This update also changes a label or annotation that can
 
 @dataclass(frozen=True, slots=True)
 class ApprovableAccess:
-    """The result of an agent rule that allows the request only if reviewers have approved it."""
+    """A request that an agent rule has made a protected change. `decide_admission` decides it."""
 
     rule: str
     access: AccessRequest | Deletion
@@ -50,7 +50,7 @@ class ApprovableAccess:
 
 
 def deny_by_rule_needing_no_lookup(request: Request, snapshot: Snapshot) -> AdmissionAnswer | None:
-    """Return the denial from an agent rule that needs no data besides the request, or None."""
+    """Return the denial from the first enforced rule that matches an agent and has no evaluator."""
     if identify_agent_from_user(request.user, snapshot) is None:
         return None
     for rule in RULES:
@@ -123,8 +123,8 @@ class AgentRuleEvaluator:
 
         if agent := identify_agent_from_user(request.user, snapshot):
             return await self._evaluate_for_agent(rules, request, agent, snapshot, timeout)
-        # Only the rules about cloud accounts apply to people. No rule applies to machines, since
-        # they only continue work that has already been admitted.
+        # Only the rules about cloud accounts apply to people. They cover different resources, so at
+        # most one matches. No rule applies to machines, such as kubelets, controllers and CI.
         who = snapshot.directory.identify_user(request.user)
         cloud_rules = [rule for rule in rules if rule.cloud]
         if cloud_rules and isinstance(who, Human):

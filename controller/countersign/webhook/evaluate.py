@@ -1,6 +1,6 @@
 """Gathers the facts of a decision from a request and a snapshot, and decides, without I/O.
 
-It runs once on the cache, and again after each live read.
+It runs first on the cache, and again on each live read of step 3 (webhook/review.py).
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -131,7 +131,7 @@ class Evaluation:
     An error denies the request, even if the verdict allows it.
     """
     live_read: LiveReadResult | None = None
-    """The live read on which the verdict rests. None if it rests on the cache."""
+    """The live read that has confirmed the verdict. None until `decide_live` has run."""
 
     @property
     def needs_retention(self) -> bool:
@@ -159,7 +159,8 @@ class _ConfigChange:
 class ChangeEvaluator:
     """Prepares the facts for `decide_admission`, and adds warnings and errors to its verdict.
 
-    `read_people` returns the users and groups that RBAC binds, which no AgentIdentity should match.
+    `read_people` returns the administrators and reviewers that RBAC names. With them, it checks
+    that an AgentIdentity does not lock people out (decision/lockout.py).
     """
 
     def __init__(
@@ -190,11 +191,13 @@ class ChangeEvaluator:
         who = snapshot.directory.identify_user(request.user)
         counted = losses.get(change.target)
 
-        # 1. The act of a workload depends on its replica count.
+        # 1. Choose a workload's digests, so that a new replica count does not make a new act.
         if isinstance(change, Deletion):
             change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
-                counted = None  # Scaling to zero deletes no PVCs.
+                # These are the losses of a deletion. If scaling to zero would delete PVCs,
+                # webhook/scale_down.py denies it instead of asking for approval.
+                counted = None
 
         # 2. Find the environments. Our custom resources have rules of their own.
         config = None
@@ -203,7 +206,7 @@ class ChangeEvaluator:
                 change, who, request.user, snapshot, self._settings.profile, counted
             )
         elif isinstance(who, Agent):
-            # Agents may never write our custom resources, so their objects are not even parsed.
+            # Rule 1 of `decide_admission` denies this, so the object is not even parsed.
             applicable = ApplicableEnvironments((), ())
         else:
             config = self._evaluate_config_change(request, change, who, snapshot, now)
@@ -300,14 +303,14 @@ class ChangeEvaluator:
     def _fits_match_conditions(self, identity: AgentIdentity, snapshot: Snapshot) -> bool:
         """Whether the match conditions have room for an AgentIdentity, after all older ones.
 
-        Broader conditions would send other users' requests to the webhook (invariant 8).
+        The operator leaves out one that does not fit (policies/shards.py). It does not widen the
+        conditions, because other users' requests would then depend on the webhook (invariant 8).
         """
         name = identity.meta.name
         if stored := snapshot.identities.get(name):
             meta = stored.meta
         else:
-            # The API server sets creationTimestamp after admission. Without one, the new object
-            # would count as the oldest.
+            # Older identities get their room first, so the new one must sort after all of them.
             meta = replace(identity.meta, created=_MAX_DATETIME)
         identities = {**snapshot.identities, name: replace(identity, meta=meta)}
         return name not in self._parsers.find_identities_over_cel_size_limit(identities.values())

@@ -1,17 +1,18 @@
 """Takes one admission review from the request to the answer, in six steps:
 
 1. Identify the requester, and classify the request. A new Approval is verified and answered here
-   (approvals.py), as is every request whose answer no approval could change.
+   (approvals.py). A request that an agent rule denies, or that is not protected, ends here too.
 2. Decide from the cache.
 3. Before an allow, decide again from a live read (invariant 6).
-4. Build the answer. For a denial, open the change request. A deletion whose data must be retained
-   is allowed only once the history is ready for everything that is deleted with it (allows.py).
-5. Let the history copy the object of any allowed write, so that `undo` can restore it. If the write
-   needs a copy and gets none, it is denied after all.
+4. Build the answer. If the change lacks approval, open its change request (denials.py). If the
+   data of a deletion must be retained, allow it only once its volumes and the history are ready
+   (allows.py).
+5. Offer an allowed write to the history, which may copy the object so that `undo` can restore it.
+   If the write needs a copy and gets none, it is denied after all.
 6. Record the decision (invariant 11).
 
-Every error becomes a denial (invariant 1). Only a revocation is allowed if we cannot decide on it
-(invariant 8).
+An error that ends a step becomes a denial (invariant 1). Only a revocation is allowed if we cannot
+decide on it (invariant 8).
 """
 
 import logging
@@ -165,11 +166,11 @@ class AdmissionPipeline:
     async def _classify_or_answer(
         self, admission: Admission, *, rules: bool
     ) -> ProtectedRequest | AdmissionAnswer:
-        """Step 1. Returns the answer at once if no approval could change it."""
+        """Step 1. Returns the protected change for step 2, or the answer to any other request."""
         request = admission.request
         snapshot = self._dependencies.state.snapshot()
-        # Check the rules that forbid an agent's request outright at /validate too, so that no
-        # reviewer is asked to approve a forbidden request.
+        # Check the agent rules that have no evaluator at /validate too. Otherwise reviewers could
+        # be asked to approve a request that such a rule denies at /rules.
         if answer := deny_by_rule_needing_no_lookup(request, snapshot):
             return answer
         if rules:
@@ -308,7 +309,7 @@ class AdmissionPipeline:
 
 
 def _must_count_pvcs(evaluation: Evaluation) -> bool:
-    """Whether a new change request's environments depend on the PVCs that go with the target.
+    """Whether a new change request's environments may depend on what is deleted with the target.
 
     A namespace's environments depend only on its labels, so its PVCs are counted later, when the
     change request is opened.

@@ -1,10 +1,9 @@
 """Field types, metadata, conditions and parsing helpers that our custom resources share.
 
-The CRDs are generated from the models (api/crds.py), so each constraint is defined once, and the
-API server and Countersign validate the same things.
+The CRDs are generated from the models (api/crds.py), so the API server and Countersign check the
+same types, lengths and patterns. Only the API server evaluates the rules that are written in CEL.
 
-Every string and list has a maximum length. The API server needs it to bound the cost of CEL rules,
-and it lets reviewers read an object on one screen.
+Strings and lists have a maximum length, which the API server needs to bound the cost of CEL rules.
 """
 
 from collections.abc import Mapping
@@ -32,8 +31,7 @@ from countersign.kube import durations, times
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
 from countersign.kube.errors import MalformedObjectError
 
-# These patterns must not contain backslashes, because each is also a CEL string literal in the
-# CRDs.
+# Both pydantic and the API server (RE2) evaluate these patterns. Each must be in PATTERN_HINTS.
 DNS_LABEL: Final = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 DNS_SUBDOMAIN: Final = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"
 API_GROUP: Final = "^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
@@ -339,7 +337,7 @@ def _describe_validation_error(error: ErrorDetails) -> str:
     if error["type"] == "string_pattern_mismatch":
         return PATTERN_HINTS[error["ctx"]["pattern"]]
     sentence = error["msg"].removeprefix("Value error, ")
-    if sentence.startswith("Input "):  # Only pydantic's own messages begin with a capital letter.
+    if sentence.startswith("Input "):  # One of pydantic's messages, such as "Input should be …"
         return sentence[:1].lower() + sentence[1:]
     return sentence
 

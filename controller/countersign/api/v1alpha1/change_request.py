@@ -361,8 +361,8 @@ class ChangeRequestStatus(Status):
             json_schema_extra=declare_list_type_map("reviewer"),
         ),
     ] = ()
-    # The field `signed` is a string, because a printer column would show only the first item of a
-    # list.
+    # `signed` repeats the names in `approvals` as one string, because a printer column shows only
+    # the first value that its path matches.
     signed: Annotated[
         str,
         Field(
