@@ -10,6 +10,7 @@ from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.support.objects import build_user_info
 from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
+from tests.webhook._workloads import ERIN, build_creator_metadata
 
 RETAIN, DELETE = ({"whenDeleted": "Retain", "whenScaled": each} for each in ("Retain", "Delete"))
 
@@ -159,6 +160,33 @@ def build_scale_to_zero_update(story, live, by, policy):
         old=live,
         new={**live, "spec": spec},
     )
+
+
+@pytest.mark.parametrize(
+    ("mode", "second_mode", "reason"),
+    [
+        ("Enforce", "", Reason.FORBIDDEN),
+        ("Audit", "", Reason.OWN_WORK),
+        ("Enforce", "Audit", Reason.FORBIDDEN),
+    ],
+)
+def test_own_scale_to_zero_that_deletes_pvcs_is_denied_exactly_if_an_environment_enforces(
+    story, mode, second_mode, reason
+):
+    story.update_spec(
+        "protectedenvironments", "default", protectFrom="People", ownWork="1h", mode=mode
+    )
+    if second_mode:
+        spec = {"protectFrom": "People", "mode": second_mode}
+        story.world.create("protectedenvironments", "second", spec=spec)
+    live = story.world.create(
+        "statefulsets",
+        "db",
+        namespace="payments",
+        spec={**build_statefulset(DELETE)["spec"], "replicas": 2},
+        metadata=build_creator_metadata(ERIN),
+    )
+    assert story.main.ask(build_scale_to_zero_update(story, live, ERIN, DELETE)).reason is reason
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ approved and the history is turned on, the history must also be ready, and recor
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.types import Losses
+from countersign.api.types import Losses, Mode
 from countersign.decision import denial
 from countersign.decision.decide import DecisionFacts, get_permanent_losses
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -23,9 +23,6 @@ from countersign.webhook.scale_down import deny_if_scale_to_zero_deletes_pvcs
 
 BY_APPROVAL: Final = frozenset({Reason.APPROVED, Reason.CONFIRMED, Reason.COVERED})
 """The reasons to allow a change that a person has approved or confirmed."""
-
-_DESPITE_PROTECTION: Final = BY_APPROVAL | {Reason.OWN_WORK}
-"""With these reasons, a scale to zero is still denied if it would delete PVCs."""
 
 _FINAL_READ_SECONDS: Final = 1.0
 """The time that `wait_for_history` leaves for the live read that follows it."""
@@ -58,7 +55,8 @@ async def answer_allow(
         raise CannotDecideError("the decision was not confirmed by a live read.")
     if evaluation.findings.errors:
         return deny_invalid_custom_resource(admission.request, evaluation)
-    if verdict.reason in _DESPITE_PROTECTION:
+    is_enforced = any(each.mode is Mode.ENFORCE for each in facts.applicable.environments)
+    if is_enforced and verdict.reason is not Reason.GLASS_BROKEN:
         denied = await deny_if_scale_to_zero_deletes_pvcs(admission, facts)
         if denied:
             return denied

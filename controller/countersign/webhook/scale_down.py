@@ -88,7 +88,8 @@ async def deny_if_scale_to_zero_deletes_pvcs(
     """Deny a scale to zero that would delete PVCs, even with an approval.
 
     The change request does not list them as losses, and their volumes would not be retained. Own
-    work is denied too. The callers skip this check for any other allow, such as by break-glass.
+    work is denied too. The callers skip this check if no environment in Enforce mode requires
+    approval from the requester, and during break-glass.
     """
     request = admission.request
     old = request.old_object
