@@ -283,3 +283,10 @@ def test_denial_metric_is_labelled_with_the_agent_rule_that_denied(story):
         )
         == 1
     )
+
+
+def test_pending_requests_for_access_count_towards_the_limit(story):
+    """Their targets are no stored objects, which must not make them look deleted."""
+    story.main = story.add_replica(max_open_requests=1)
+    assert request_exec(story).reason is Reason.PENDING
+    assert request_token(story).reason is Reason.LIMITED

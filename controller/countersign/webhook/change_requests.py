@@ -134,11 +134,11 @@ class ChangeRequestOpener:
         }
 
     def _select_targets_to_read(self, limit: ReachedLimit, now: datetime) -> list[Target]:
-        """The targets that have not been read for the longest time."""
+        """The targets that have not been read for the longest time. Only stored objects can be."""
         read_at = {
             request.target: self._last_read_at.get(request.target.uid, _NEVER)
             for request in limit.waiting
-            if request.target.uid
+            if request.target.uid and not request.target.is_service_account_access
         }
         due = [target for target, at in read_at.items() if abs(now - at) >= _TARGET_READ_INTERVAL]
         due.sort(key=lambda target: read_at[target])
