@@ -7,11 +7,19 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.types import Change, Losses, Target
+from countersign.api.types import Change, Losses, OwnedWorkload, Target
 from countersign.decision.classify import Deletion
-from countersign.decision.identify import Agent
+from countersign.decision.identify import Agent, Human
 from countersign.decision.own_work import OwnWorkCheck, get_creator
-from tests.support.objects import HOUR, KIRO, NOW, build_environment, build_snapshot
+from tests.support.objects import (
+    HOUR,
+    KIRO,
+    NOW,
+    build_approval,
+    build_change_request,
+    build_environment,
+    build_snapshot,
+)
 
 NOTE = {"kube-countersign.dev/created-by": KIRO}
 LABEL = {"kube-countersign.dev/agent": "kiro"}
@@ -90,3 +98,15 @@ def test_creator_annotation_is_trusted_only_together_with_a_countersign_label():
         == get_creator(WEB, LABEL, {})
         == ""
     )
+
+
+@pytest.mark.parametrize(("deleted_uid", "expected"), [("owner", True), ("earlier", False)])
+def test_owner_of_workloads_that_a_person_has_restored_is_not_own_work(deleted_uid, expected):
+    target = Target("example.com", "v1", "apps", "shop", "x", "owner")
+    request = build_change_request(target=replace(target, uid=deleted_uid))
+    snapshot = build_snapshot(request, build_approval(request))
+    workload = OwnedWorkload(DEPLOYMENT.kind, "x", "web", "person:erin", NOW)
+    losses = Losses(volumes=0, workloads=(workload,))
+    deletion = replace(DEPLOYMENT, target=target)
+    check = OwnWorkCheck(deletion, NOW, Human("erin", ""), NOW, losses, snapshot)
+    assert check.passes_in(FRESH) is expected

@@ -101,9 +101,10 @@ class OwnWorkCheck:
         """Whether the requester recently created the target, and created what goes with it."""
         losses = self.losses
         # An object that is protected only because it owns workloads is judged by those workloads
-        # alone. Its own creator and age do not matter.
+        # instead of by its own creator and age.
         if losses and losses.workloads and losses.volumes == 0:
-            return self._are_workloads_own(losses, environment)
+            are_own = self._are_workloads_own(losses, environment)
+            return are_own and not self._replaces_deleted_object()
         if not self.creator_names or not self._is_recent(self.created, environment):
             return False
         if not _can_kind_be_own_work(self.deletion.kind, environment):
