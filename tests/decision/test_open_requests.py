@@ -38,6 +38,7 @@ def build_reviewer_target(name):
 
 CLAIM = Target("", "v1", "persistentvolumeclaims", "ledger", "payments", "some-uid")
 VOLUME = Target("", "v1", "persistentvolumes", "pv", uid="some-uid")
+RECORD = Target("", "v1", "configmaps", "delete-namespace-shop", "countersign", "some-uid")
 DEFAULT = Target(GROUP, "v1", "protectedenvironments", "default", uid="some-uid")
 NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
 
@@ -65,6 +66,15 @@ NEW = {"operation": "CREATE", "change": Change(new=f"sha256:{'1' * 64}")}
             {"requester": ERIN, "target": DEFAULT},
             [build_environment(lockdown=LOCKED)],
             id="lifting a lockdown",
+        ),
+        pytest.param(
+            {"requester": ERIN, "target": RECORD, "environments": ("gold",)},
+            [
+                build_namespace("countersign"),
+                build_environment(),
+                build_environment("gold", selector=GOLD, protect_from=ProtectFrom.PEOPLE),
+            ],
+            id="discarding the retained data of another namespace",
         ),
     ],
 )

@@ -143,6 +143,9 @@ def _may_contain_target(
     An object without a known namespace may be in every environment. So may the use of a
     ServiceAccount, to which other environments than its namespace's can apply (coverage.py).
     """
+    # The ConfigMaps that `discard` deletes belong to the environments of the data that they retain.
+    if request.target.resource == "configmaps" and environment.meta.name in request.environments:
+        return True
     name = get_affected_namespace(request.target)
     namespace = snapshot.namespaces.get(name)
     return (
