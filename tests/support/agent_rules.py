@@ -69,7 +69,7 @@ class _FakeRuleDependencies:
         return NOW
 
     async def read_live(self, *_, **__):
-        return LiveReadResult(self.built.snapshot, None, {})
+        return LiveReadResult(self.built.snapshot, {})
 
     async def read_target(self, *_, **__):
         return self.ask.read

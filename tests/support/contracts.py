@@ -285,9 +285,7 @@ class AdapterContractTests:
         ] == [True]
         assert len(look.snapshot.approvals[request.meta.name]) == 1
         assert tuple(look.snapshot.approvals.get(missing, ())) == ()
-        assert look.namespace is not None
-        assert look.namespace.labels.get("team") == "a"
-        assert look.snapshot.namespaces[space] == look.namespace
+        assert look.snapshot.namespaces[space].labels.get("team") == "a"
         assert look.losses == {}
         await site.remove("namespaces", space)
 
@@ -312,10 +310,9 @@ class AdapterContractTests:
     async def test_live_read_of_a_deleted_namespace_finds_nothing(
         self, site: AdaptersUnderTest
     ) -> None:
-        look = await site.live.read_live(
-            LiveReadQuery(namespace=build_unique_name("none")), timeout=5
-        )
-        assert look.namespace is None
+        name = build_unique_name("none")
+        look = await site.live.read_live(LiveReadQuery(namespace=name), timeout=5)
+        assert name not in look.snapshot.namespaces
 
     async def test_full_live_read_includes_every_change_request(
         self, site: AdaptersUnderTest

@@ -302,7 +302,7 @@ class Target:
     uid: str = ""
 
     @property
-    def is_service_account_access(self) -> bool:
+    def is_access(self) -> bool:
         """Whether it is the target of an `AccessRequest`, and not a stored object.
 
         Most are uses of a ServiceAccount, like `pods/exec`. Some are not, like `secrets/erase`.

@@ -160,7 +160,7 @@ class ApiLiveReader(ApiTargetReader):
             namespaces=_merge_namespace(cached.namespaces, query.namespace, namespace.result()),
         )
         volumes = unretained.result() if unretained else ()
-        return LiveReadResult(snapshot, namespace.result(), _get_results(losses), volumes)
+        return LiveReadResult(snapshot, _get_results(losses), volumes)
 
     def _check_clock_skew(self) -> None:
         """Raises CannotDecideError if our clock and the API server's differ too much.

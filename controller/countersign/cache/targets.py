@@ -101,7 +101,7 @@ class ApiTargetReader:
         A request for access, such as `pods/exec`, names no stored object, and so gives None. If
         Countersign has no permission to read the kind, the error says how to grant it.
         """
-        if target.is_service_account_access:
+        if target.is_access:
             return None
         if not (_is_valid_path_segment(target.name) and _is_valid_path_segment(target.namespace)):
             return None

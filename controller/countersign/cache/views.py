@@ -5,11 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from countersign.api.deployers import FluxSourceConsumer
-from countersign.api.types import (
-    Losses,
-    Namespace,
-    Target,
-)
+from countersign.api.types import Losses, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject
 
@@ -92,8 +88,6 @@ class LiveReadResult:
 
     So does `queues`, unless all change requests were read.
     """
-    namespace: Namespace | None
-    """None if the query names no namespace, or if it does not exist."""
     losses: Mapping[Target, Losses]
     unretained_volumes: tuple[str, ...] = ()
     """Some of the volumes whose disks would be deleted with `volumes_of`; empty if none would."""

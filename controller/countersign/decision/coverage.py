@@ -157,7 +157,7 @@ def find_environments_exited_by_label_change(
     return tuple(each for each in before if not each.covers_namespace(name, relabel.after))
 
 
-def find_environments_for_service_account_use(namespace: str, snapshot: Snapshot) -> Environments:
+def find_environments_for_access(namespace: str, snapshot: Snapshot) -> Environments:
     """The environments that cover an `AccessRequest`, such as the use of a ServiceAccount.
 
     These are the namespace's environments, if one of them enforces; else `default`, if it enforces;

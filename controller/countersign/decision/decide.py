@@ -31,8 +31,8 @@ from countersign.decision.coverage import (
     ApplicableEnvironments,
     Environments,
     find_environments_exited_by_label_change,
+    find_environments_for_access,
     find_environments_for_deletion,
-    find_environments_for_service_account_use,
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
@@ -220,7 +220,7 @@ def _evaluate_current_round(facts: DecisionFacts, environments: Environments) ->
     request = find_latest_change_request(facts.act.digest, facts.snapshot)
     if request is None:
         return None
-    return _evaluate_round(request, facts, environments, get_permanent_losses(facts))
+    return _evaluate_round(request, facts, environments, get_losses(facts))
 
 
 def _find_covering_approval(
@@ -293,7 +293,7 @@ def find_environments_requiring_approval(
         case NamespaceRelabel():
             covering = find_environments_exited_by_label_change(change, snapshot)
         case AccessRequest():
-            covering = find_environments_for_service_account_use(change.target.namespace, snapshot)
+            covering = find_environments_for_access(change.target.namespace, snapshot)
         case ConfigResourceWrite():
             raise TypeError("our custom resources have rules of their own")
         case _:
@@ -331,7 +331,7 @@ def find_latest_change_request(act_digest: str, snapshot: Snapshot) -> ChangeReq
     return max(rounds, key=lambda request: request.round, default=None)
 
 
-def get_permanent_losses(facts: DecisionFacts) -> Losses | None:
+def get_losses(facts: DecisionFacts) -> Losses | None:
     """The PVCs and load balancers that the change deletes. None if they are not counted yet."""
     if not isinstance(facts.change, Deletion) or facts.is_scale_to_zero:
         return Losses(volumes=0, load_balancers=0)

@@ -18,8 +18,8 @@ from countersign.api.types import ChangeRequest, Mode, ProtectedEnvironment
 from countersign.decision.classify import Deletion
 from countersign.decision.coverage import (
     Environments,
+    find_environments_for_access,
     find_environments_for_deletion,
-    find_environments_for_service_account_use,
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown
@@ -112,8 +112,8 @@ def _find_affected_environments(
     namespace = snapshot.namespaces.get(target.namespace or target.name)
     if namespace is None and (target.namespace or target.kind == NAMESPACES):
         return ()
-    if target.is_service_account_access:
-        return find_environments_for_service_account_use(target.namespace, snapshot)
+    if target.is_access:
+        return find_environments_for_access(target.namespace, snapshot)
     labels = namespace.labels if namespace else {}
     # A change request to relabel a namespace does not contain the new labels. It already names the
     # environments that the namespace was leaving when the request was opened, so add only
@@ -150,6 +150,6 @@ def _may_contain_target(
     namespace = snapshot.namespaces.get(name)
     return (
         namespace is None
-        or request.target.is_service_account_access
+        or request.target.is_access
         or environment.covers_namespace(name, namespace.labels)
     )

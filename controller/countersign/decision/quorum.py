@@ -338,7 +338,7 @@ def _compute_use_within(
         if accounts:
             return min(each.use_within for each in accounts)
     shortest = min((each.use_within for each in tallies), default=timedelta(hours=1))
-    if target.is_service_account_access:
+    if target.is_access:
         return min(shortest, timedelta(hours=1))
     return shortest
 

@@ -49,7 +49,7 @@ class ApprovableAccess:
     snapshot: Snapshot
 
 
-def deny_by_rule_needing_no_lookup(request: Request, snapshot: Snapshot) -> AdmissionAnswer | None:
+def deny_by_unconditional_rule(request: Request, snapshot: Snapshot) -> AdmissionAnswer | None:
     """Return the denial from the first enforced rule that matches an agent and has no evaluator."""
     if identify_agent_from_user(request.user, snapshot) is None:
         return None
@@ -139,7 +139,7 @@ class AgentRuleEvaluator:
         snapshot: Snapshot,
         timeout: float,
     ) -> AdmissionAnswer | ApprovableAccess:
-        if answer := deny_by_rule_needing_no_lookup(request, snapshot):
+        if answer := deny_by_unconditional_rule(request, snapshot):
             return answer
         is_registered = isinstance(snapshot.directory.identify_user(request.user), Agent)
         approvable = None

@@ -10,7 +10,7 @@ from typing import Final
 
 from countersign.api.types import Losses, Mode
 from countersign.decision import denial
-from countersign.decision.decide import DecisionFacts, get_permanent_losses
+from countersign.decision.decide import DecisionFacts, get_losses
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.kube.errors import CannotDecideError
@@ -67,7 +67,7 @@ async def answer_allow(
             return denied
     answer = build_allow(admission.request, facts.snapshot, verdict, evaluation.findings.warnings)
     if answer.reason is Reason.AUDIT:
-        losses = _serialize_losses(get_permanent_losses(facts))
+        losses = _serialize_losses(get_losses(facts))
         return add_log_fields(answer, {"losses": losses}, {})
     return answer
 

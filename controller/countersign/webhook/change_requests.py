@@ -138,7 +138,7 @@ class ChangeRequestOpener:
         read_at = {
             request.target: self._last_read_at.get(request.target.uid, _NEVER)
             for request in limit.waiting
-            if request.target.uid and not request.target.is_service_account_access
+            if request.target.uid and not request.target.is_access
         }
         due = [target for target, at in read_at.items() if abs(now - at) >= _TARGET_READ_INTERVAL]
         due.sort(key=lambda target: read_at[target])

@@ -51,7 +51,6 @@ async def decide_live(
         if query.is_superset_of(needed):
             return replace(evaluation, live_read=live_read)
         query = query.merge_with(needed)
-        change = evaluation.facts.change  # with the digests that `bind_workload_deletion` chose
     raise CannotDecideError(CONTENDED)
 
 

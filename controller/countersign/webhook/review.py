@@ -52,7 +52,7 @@ from countersign.webhook.admission import LIVE_READ_TIMEOUT, Admission
 from countersign.webhook.agent_rules import (
     AgentRuleEvaluator,
     add_rule_name_to_logs,
-    deny_by_rule_needing_no_lookup,
+    deny_by_unconditional_rule,
 )
 from countersign.webhook.allows import answer_allow, wait_for_history
 from countersign.webhook.annotations import annotate_answer, build_allow
@@ -171,7 +171,7 @@ class AdmissionPipeline:
         snapshot = self._dependencies.state.snapshot()
         # Check the agent rules that have no evaluator at /validate too. Otherwise reviewers could
         # be asked to approve a request that such a rule denies at /rules.
-        if answer := deny_by_rule_needing_no_lookup(request, snapshot):
+        if answer := deny_by_unconditional_rule(request, snapshot):
             return answer
         if rules:
             return await self._apply_agent_rules(admission)
@@ -214,7 +214,7 @@ class AdmissionPipeline:
     ) -> Evaluation:
         """Step 2."""
         evaluation = await self._evaluate(admission, change, snapshot, {})
-        if not _must_count_pvcs(evaluation):
+        if not _must_count_losses_first(evaluation):
             return evaluation
         losses = await count_losses(admission, evaluation.facts)
         snapshot = self._dependencies.state.snapshot()  # The cache may have changed meanwhile.
@@ -308,7 +308,7 @@ class AdmissionPipeline:
         return answer
 
 
-def _must_count_pvcs(evaluation: Evaluation) -> bool:
+def _must_count_losses_first(evaluation: Evaluation) -> bool:
     """Whether a new change request's environments may depend on what is deleted with the target.
 
     A namespace's environments depend only on its labels, so its PVCs are counted later, when the

@@ -224,7 +224,7 @@ class ImpactAnalyzer:
         """For access to an object, such as `pods/exec`, the object. None if it cannot be read."""
         whole = replace(target, resource=target.resource.partition("/")[0])
         if (
-            target.is_service_account_access and whole.resource not in _WORKLOAD_KINDS
+            target.is_access and whole.resource not in _WORKLOAD_KINDS
         ):  # the operator lacks permission to read this kind
             return None
         try:
