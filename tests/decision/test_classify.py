@@ -392,6 +392,11 @@ def test_hash_of_our_custom_resource_covers_generation_on_delete_and_content_on_
     ("name", "metadata", "generated"),
     [
         ("", {"generateName": "r-"}, True),
+        ("r-x7k2p", {"generateName": "r-"}, True),
+        ("r" * 58 + "x7k2p", {"generateName": "r" * 70}, True),
+        ("r-mine", {"generateName": "r-"}, False),
+        ("s-x7k2p", {"generateName": "r-"}, False),
+        ("x7k2p", {}, False),
         ("x", {"generateName": "r-"}, False),
         ("", {}, False),
         ("x", {}, False),

@@ -37,6 +37,14 @@ def home(cluster):
     return name
 
 
+def test_workload_with_a_generated_name_opens_no_change_request(cluster, home):
+    """The API server generates the name before it asks the webhook, and a new one for each retry."""
+    body = pod("unused", "cleaner") | {"metadata": {"generateName": "once-"}}
+    denied = cluster.api_as("rogue").request("POST", path("pods", namespace=home), body)
+    assert "cannot approve a generated name" in denied.message
+    assert denied.outcome == "Forbidden"
+
+
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 def test_approved_pod_is_allowed_despite_fields_injected_by_mutation(cluster, home):
     agent, pods = cluster.api_as("rogue"), path("pods", namespace=home)

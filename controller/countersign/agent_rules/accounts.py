@@ -15,7 +15,7 @@ from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent, Human
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.cel import quote_string
-from countersign.kube.document import get_mapping, get_string
+from countersign.kube.document import get_mapping
 from countersign.kube.terms import NAMESPACE, CelTerm, make_variable_term
 from countersign.policies.matching import USERNAME
 from countersign.rbac.assess import build_service_account_user
@@ -71,8 +71,8 @@ def evaluate_workload_service_account(context: RuleContext) -> Finding:
 
 
 def deny_workload_with_generate_name(request: Request) -> str:
-    if not request.name and get_string(request.object, "metadata", "generateName"):
-        return "This workload requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
+    if request.has_generated_name:
+        return "This workload requires approval, and reviewers cannot approve a generated name. Set metadata.name instead of generateName, and retry."
     return ""
 
 
@@ -146,7 +146,10 @@ def _identify_used_account_as_agent(context: RuleContext) -> Agent | None:
 
 
 def _has_all_identities_of(other: Agent, who: Agent | Human) -> bool:
-    """If so, the sponsors that these identities list cannot approve for `other` either."""
+    """Whether `other` has every AgentIdentity that the requester `who` has.
+
+    The requester's sponsors are then sponsors of `other` too, and cannot approve its changes.
+    """
     return isinstance(who, Agent) and set(who.identities) <= set(other.identities)
 
 

@@ -91,15 +91,13 @@ class NamespaceRelabel:
 
 @dataclass(frozen=True, slots=True)
 class ConfigResourceWrite:
-    """A write to an AgentIdentity, a Reviewer or a ProtectedEnvironment.
-
-    `generated` means that the new object has a generateName, and that the request has no name.
-    """
+    """A write to an AgentIdentity, a Reviewer or a ProtectedEnvironment."""
 
     target: Target
     digests: Change
     operation: Operation
     generated: bool = False
+    """Whether the API server has generated the new object's name, so that a retry has another."""
 
     @property
     def kind(self) -> GroupResource:
@@ -178,8 +176,7 @@ def classify_request(request: Request) -> Classified:
     decision/coverage.py tells the kinds apart.
 
     This relies on the API server's match conditions (policies/webhooks/), which send us no ordinary
-    updates. So an update of another API group's object counts as a `Deletion` too, unless it has a
-    class of its own.
+    updates.
     """
     if request.kind == PODS and request.subresource in ("attach", "exec"):
         return PodExec(_build_target(request))
@@ -194,7 +191,11 @@ def classify_request(request: Request) -> Classified:
     match request.operation:
         case Operation.UPDATE if _is_plain_namespace_update(request):
             return _classify_namespace_update(request)
-        case Operation.DELETE | Operation.UPDATE if request.group != GROUP:
+        case Operation.DELETE if request.group != GROUP:
+            return parse_deletion(request)
+        case Operation.UPDATE if request.group != GROUP:
+            # The match conditions send us only updates that work like a deletion: they scale to
+            # zero, release a load balancer, add an owner, or make a controller delete data.
             return parse_deletion(request)
         case Operation.CREATE | Operation.UPDATE | Operation.DELETE if request.kind in CONFIG_KINDS:
             return _classify_config_write(request)
@@ -324,9 +325,9 @@ def _classify_config_write(request: Request) -> ConfigResourceWrite | Unrecogniz
     new = request.object
     match request.operation:
         case Operation.CREATE if new is not None:
-            if not request.target_name:
+            if not request.target_name:  # No act could name it.
                 return UnrecognizedRequest(
-                    f"Creating {request.kind} requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
+                    f"Creating {request.kind} requires approval, and reviewers cannot approve a generated name. Set metadata.name instead of generateName, and retry."
                 )
             digests = Change(new=compute_write_digest(new), lines=format_change_lines({}, new))
         case Operation.UPDATE if old is not None and new is not None:
@@ -340,12 +341,8 @@ def _classify_config_write(request: Request) -> ConfigResourceWrite | Unrecogniz
             return UnrecognizedRequest(
                 f"The {request.operation} of {request.kind} does not contain the objects that it changes. Report this to your platform team."
             )
-    generated = (
-        request.operation is Operation.CREATE
-        and not request.name
-        and bool(get_string(new, "metadata", "generateName"))
-    )
-    return ConfigResourceWrite(_build_target(request), digests, request.operation, generated)
+    target = _build_target(request)
+    return ConfigResourceWrite(target, digests, request.operation, request.has_generated_name)
 
 
 def _build_old_and_new_digests(old: JsonObject, new: JsonObject, *, generation: bool) -> Change:

@@ -61,7 +61,7 @@ _DEFAULT_MISSING: Final = (
     "Restore it with `helm upgrade --set default.registration=Closed`, then retry."
 )
 
-_GENERATED_NAME: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name, and retry."
+_GENERATED_NAME: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name instead of generateName, and retry."
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class DecisionFacts:
     losses: Mapping[Target, Losses] = field(default_factory=dict)
     """The losses of the target and of its namespace, if they have been counted."""
     unapprovable: bool = False
-    """The change requires the approval of the environment `default`, which is missing."""
+    """Nobody can approve this write to our custom resources, as when `default` is missing."""
 
     @property
     def act(self) -> Act:
@@ -334,7 +334,7 @@ def find_latest_change_request(act_digest: str, snapshot: Snapshot) -> ChangeReq
 def get_losses(facts: DecisionFacts) -> Losses | None:
     """The PVCs and load balancers that the change deletes. None if they are not counted yet."""
     if not isinstance(facts.change, Deletion) or facts.is_scale_to_zero:
-        return Losses(volumes=0, load_balancers=0)
+        return Losses(volumes=0, load_balancers=0)  # It deletes nothing.
     fixed = get_fixed_losses(facts.change.target)
     if fixed is not None:
         return fixed

@@ -3,9 +3,14 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import Final
 
 from countersign.api.types import GroupResource
-from countersign.kube.document import JsonObject, get_name, get_uid
+from countersign.kube.document import JsonObject, get_name, get_string, get_uid
+
+# How the API server generates a name (k8s.io/apiserver pkg/storage/names/generate.go)
+_MAX_PREFIX_LENGTH: Final = 58
+_SUFFIX_LENGTH: Final = 5
 
 
 class Operation(StrEnum):
@@ -60,6 +65,19 @@ class Request:
         """
         subject = self.old_object if self.old_object is not None else self.object
         return self.name or get_name(subject)
+
+    @property
+    def has_generated_name(self) -> bool:
+        """Whether the request creates an object whose name comes from `metadata.generateName`.
+
+        The API server generates the name before it asks us, so only its shape shows that.
+        """
+        prefix = get_string(self.object, "metadata", "generateName")[:_MAX_PREFIX_LENGTH]
+        if self.operation is not Operation.CREATE or not prefix:
+            return False
+        if not self.name:
+            return True
+        return self.name.startswith(prefix) and len(self.name) == len(prefix) + _SUFFIX_LENGTH
 
     @property
     def target_uid(self) -> str:
