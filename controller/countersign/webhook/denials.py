@@ -127,6 +127,7 @@ async def _open_change_request(
         await opener.note_deleted_targets(
             limit, facts, admission.dependencies.live, timeout=timeout
         )
+        # The opener no longer counts the requests whose targets it has just found to be gone.
         if limit := opener.find_reached_limit(facts, verdict):
             return deny(denial.deny_too_many_open_change_requests(context, limit))
 
@@ -145,7 +146,7 @@ async def _open_change_request(
     if not opened.created:
         return opened.request
 
-    # 4. Deny. The message names the reviewers who can approve, and takes them from the state.
+    # 4. Deny as for any pending change request.
     state = evaluate_change_request(opened.request, facts.snapshot, facts.now)
     pending = AwaitingApproval(verdict.environments, change_request=opened.request, state=state)
     return _deny_as_awaiting_approval(request, facts, pending)
@@ -197,18 +198,18 @@ def deny_invalid_custom_resource(request: Request, evaluation: Evaluation) -> Ad
     return annotate_answer(request, evaluation.facts.snapshot, DenyVerdict(Reason.INVALID), answer)
 
 
-def answer_after_error(admission: Admission, answer: AdmissionAnswer) -> AdmissionAnswer:
-    """Deny after an error, but allow a revocation if the failure is ours.
+def answer_after_error(admission: Admission, failure: AdmissionAnswer) -> AdmissionAnswer:
+    """Deny with `failure`, but allow a revocation if the failure is ours."""
+    if admission.request.is_revocation and failure.reason is Reason.UNABLE:
+        allow = AdmissionAnswer(allowed=True, reason=Reason.UNCHECKED)
+        return annotate_if_possible(admission, allow)
+    return annotate_if_possible(admission, failure)
 
-    If the cache is usable, the record also names the requester's AgentIdentities and sponsors.
-    """
+
+def annotate_if_possible(admission: Admission, answer: AdmissionAnswer) -> AdmissionAnswer:
+    """Like `annotate_answer`, but it names the requester's sponsors only if the cache is usable."""
     request = admission.request
-    verdict: AllowVerdict | DenyVerdict = DenyVerdict(answer.reason)
-    decision = "refuse"
-    if request.is_revocation and answer.reason is Reason.UNABLE:
-        answer = AdmissionAnswer(allowed=True, reason=Reason.UNCHECKED)
-        verdict = AllowVerdict(Reason.UNCHECKED)
-        decision = "allow"
+    verdict = AllowVerdict(answer.reason) if answer.allowed else DenyVerdict(answer.reason)
     try:
         snapshot = admission.dependencies.state.snapshot()
         return annotate_answer(request, snapshot, verdict, answer)
@@ -216,6 +217,7 @@ def answer_after_error(admission: Admission, answer: AdmissionAnswer) -> Admissi
         pass  # the cache is not usable, which may well be the error that led here
     except Exception:  # noqa: BLE001  # the answer stands, even with an unknown requester
         _log.exception("finding the requester of review %s failed", request.uid)
+    decision = "allow" if answer.allowed else "refuse"
     return replace(answer, audit={"decision": decision, "reason": answer.reason.value})
 
 

@@ -52,7 +52,7 @@ class PrometheusMetrics:
         )
         self._unrecorded = Counter(
             "countersign_decisions_unrecorded_total",
-            "Requests denied because the decision log could not be written.",
+            "Decisions that could not be written to the decision log. All but revocations become denials.",
             registry=self._registry,
         )
         self._unstored = Counter(

@@ -5,11 +5,13 @@
 2. Decide from the cache.
 3. Before an allow, decide again from a live read (invariant 6).
 4. Build the answer. If the change lacks approval, open its change request (denials.py). If the
-   data of a deletion must be retained, allow it only once its volumes and the history are ready
-   (allows.py).
-5. Offer an allowed write to the history, which may copy the object so that `undo` can restore it.
-   If the write needs a copy and gets none, it is denied after all.
-6. Record the decision (invariant 11).
+   data of a deletion must be retained, allow it only once that is done (allows.py).
+5. Let the history copy what an allowed write destroys. If it cannot, the write may still be denied.
+6. Record the decision in the decision log (invariant 11).
+
+The history is the store from which `undo` restores objects (features/undo/history). It is called in
+three steps. For an approved deletion, step 3 waits until the history is ready for everything that
+goes with the target, and step 4 records the target. Step 5 is for all other writes.
 
 An error that ends a step becomes a denial (invariant 1). Only a revocation is allowed if we cannot
 decide on it (invariant 8).
@@ -59,6 +61,7 @@ from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.approvals import RecentApprovals, validate_approval
 from countersign.webhook.change_requests import ChangeRequestOpener
 from countersign.webhook.denials import (
+    annotate_if_possible,
     answer_after_error,
     answer_denial,
     count_losses,
@@ -84,6 +87,8 @@ _log = logging.getLogger(__name__)
 
 _MAX_ATTEMPTS_TO_OPEN: Final = 4
 """How often step 4 tries to open a change request, while other calls keep opening it first."""
+
+_UNRECORDED: Final = denial.deny_on_internal_error("the decision could not be recorded.")
 
 
 class AdmissionPipeline:
@@ -115,7 +120,8 @@ class AdmissionPipeline:
     ) -> AdmissionAnswer:
         """Decide, record and answer before `deadline`, in seconds on the monotonic clock.
 
-        With `rules`, the API server sent the request because it matches an agent rule.
+        The API server sends a request to /validate if it may be a protected change, and to /rules
+        if it matches an agent rule (agent_rules/table.py). `rules` is true for the second.
         """
         started = self._dependencies.clock.monotonic()
         admission = Admission(request, deadline, self._dependencies)
@@ -169,8 +175,8 @@ class AdmissionPipeline:
         """Step 1. Returns the protected change for step 2, or the answer to any other request."""
         request = admission.request
         snapshot = self._dependencies.state.snapshot()
-        # Check the agent rules that have no evaluator at /validate too. Otherwise reviewers could
-        # be asked to approve a request that such a rule denies at /rules.
+        # Some agent rules deny whatever they match. Check those first, at both endpoints, so that
+        # nobody is asked to approve a request that is forbidden anyway.
         if answer := deny_by_unconditional_rule(request, snapshot):
             return answer
         if rules:
@@ -289,14 +295,15 @@ class AdmissionPipeline:
     def _record(
         self, admission: Admission, answer: AdmissionAnswer, started: float
     ) -> AdmissionAnswer:
-        """Step 6. If the decision log cannot be written, only a revocation is allowed."""
+        """Step 6. If the decision log cannot be written, deny all but an allowed revocation."""
         request = admission.request
         seconds = self._dependencies.clock.monotonic() - started
         if recorded := self._dependencies.record_decision(request, answer, seconds):
             answer = recorded
+        elif answer.allowed:
+            answer = answer_after_error(admission, _UNRECORDED)
         else:
-            failure = denial.deny_on_internal_error("the decision could not be recorded.")
-            answer = answer_after_error(admission, failure)
+            answer = annotate_if_possible(admission, _UNRECORDED)
         metrics = self._dependencies.metrics
         metrics.observe_decision(
             allowed=answer.allowed, reason=answer.reason.value, seconds=seconds
@@ -310,6 +317,8 @@ class AdmissionPipeline:
 
 def _must_count_losses_first(evaluation: Evaluation) -> bool:
     """Whether a new change request's environments may depend on what is deleted with the target.
+
+    An allow needs no count in step 2, because the live read of step 3 counts.
 
     A namespace's environments depend only on its labels, so its PVCs are counted later, when the
     change request is opened.

@@ -1,6 +1,7 @@
 """A rejection counts once the webhook or the operator has verified it, and then for good."""
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -84,7 +85,7 @@ def test_dry_run_of_a_rejection_writes_nothing(story, approved):
     assert story.main.api.writes() == []
 
 
-def test_webhook_that_cannot_decide_admits_only_a_revocation(story, approved):
+def test_webhook_that_cannot_decide_admits_only_a_revocation(story, approved, monkeypatch):
     def ask(*, is_revocation, **how):
         new = {"metadata": {"name": "no"}, "spec": build_spec(story, approved, **how)}
         carol = build_user_info("carol@example.com")
@@ -95,6 +96,10 @@ def test_webhook_that_cannot_decide_admits_only_a_revocation(story, approved):
         return answer.allowed, answer.reason
 
     assert ask(is_revocation=True, key="mallory") == (False, Reason.INVALID)
+    with monkeypatch.context() as patch:
+        patch.setattr(story.main.log, "append", Mock(side_effect=OSError))
+        assert ask(is_revocation=True, key="mallory") == (False, Reason.UNABLE)
+        assert ask(is_revocation=True) == (True, Reason.UNCHECKED)
     story.main.live.broken = "read_live"
     assert ask(is_revocation=False) == (False, Reason.UNABLE)
     assert ask(is_revocation=True) == (True, Reason.UNCHECKED)
