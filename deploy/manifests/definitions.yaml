@@ -662,8 +662,8 @@ spec:
                 type: object
                 default: {}
               losses:
-                description: What the deletion destroys that manifests cannot recreate. An omitted field was not counted. The webhook counts again
-                  before it allows the change.
+                description: What the deletion destroys that manifests cannot recreate. An omitted field is unknown, or does not apply. The webhook
+                  counts again before it allows the change.
                 properties:
                   volumes:
                     maximum: 2147483647

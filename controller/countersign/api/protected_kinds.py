@@ -39,7 +39,7 @@ class ProtectedKind:
     Never change it, since webhook replicas find change requests by name.
     """
     namespaced: bool = False
-    losses: Losses | None = UNCOUNTABLE_LOSSES
+    fixed_losses: Losses | None = UNCOUNTABLE_LOSSES
     """The losses of every deletion of this kind. None if they must be counted for each object."""
     namespace_field_path: tuple[str, ...] = ()
     """For a cluster-scoped kind, the path of the field that names the object's namespace.
@@ -58,7 +58,7 @@ class ProtectedKind:
 def _define_protected_workload_kind(resource: str, display_name: str) -> ProtectedKind:
     plural, _, group = resource.partition(".")
     return ProtectedKind(
-        GroupResource(group, plural), display_name, namespaced=True, losses=None, runs=True
+        GroupResource(group, plural), display_name, namespaced=True, fixed_losses=None, runs=True
     )
 
 
@@ -67,19 +67,19 @@ def _define_cluster_scoped_kind(resource: str, display_name: str) -> ProtectedKi
 
 
 DELETIONS: Final = (
-    ProtectedKind(NAMESPACES, "namespace", name_in_request="namespace", losses=None),
+    ProtectedKind(NAMESPACES, "namespace", name_in_request="namespace", fixed_losses=None),
     ProtectedKind(
         PVCS,
         "claim",
         name_in_request="persistentvolumeclaim",
         namespaced=True,
-        losses=Losses(volumes=1),
+        fixed_losses=Losses(volumes=1),
     ),
     ProtectedKind(
         GroupResource("", "persistentvolumes"),
         "volume",
         name_in_request="persistentvolume",
-        losses=Losses(volumes=1),
+        fixed_losses=Losses(volumes=1),
         namespace_field_path=("spec", "claimRef", "namespace"),
     ),
     ProtectedKind(CRDS, "custom resource definition", name_in_request="customresourcedefinition"),
@@ -108,7 +108,7 @@ So can deleting an owner of data or of workloads, or an object of a kind that an
 """
 
 _THIRD_PARTY_KINDS: Final = tuple(
-    ProtectedKind(row.resource, row.display_name, namespaced=row.namespaced, losses=None)
+    ProtectedKind(row.resource, row.display_name, namespaced=row.namespaced, fixed_losses=None)
     for row in DATA_OWNERS.values()
 )
 
@@ -167,7 +167,7 @@ def get_affected_namespace(target: Target) -> str:
 def get_fixed_losses(target: Target) -> Losses | None:
     """The losses that every deletion of this kind has; None if `must_count_losses`."""
     row = KINDS.get(target.kind)
-    return row.losses if row else None
+    return row.fixed_losses if row else None
 
 
 def must_count_losses(target: Target) -> bool:

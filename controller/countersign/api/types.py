@@ -346,8 +346,13 @@ class OwnedWorkload:
 class Losses:
     """What a deletion destroys that cannot be rebuilt.
 
-    A count is None if it cannot be known, or does not apply to this kind of change. Where a whole
-    `Losses` is None, the webhook has not counted yet.
+    The number of volumes is in one of three states:
+
+    - Not counted yet. There is no `Losses` then, but None in its place. A verdict that allows is
+      provisional, until the live read has counted.
+    - A number.
+    - Unknown: `volumes` is None. The target may hold data that is not in PVCs, as a CRD may. So it
+      is protected like data, but there is no number that a later count could exceed.
 
     A change request stores only the two counts, so the other fields do not take part in `==`.
     """
@@ -376,7 +381,7 @@ class Losses:
     """The workloads that the target owns. Not looked up for the kinds in protected_kinds.py."""
 
     def exceed(self, approved: "Losses") -> bool:
-        """Whether a count is higher than the approved one. Unknown volumes count as zero."""
+        """Whether a count is higher than the approved one. An unknown count is never higher."""
         if (self.volumes or 0) > (approved.volumes or 0):
             return True
         # Older change requests for a Service did not count its load balancer.
@@ -386,7 +391,7 @@ class Losses:
 
 
 UNCOUNTABLE_LOSSES: Final = Losses()
-"""The losses of a change for which Countersign has nothing to count, such as deleting a CRD."""
+"""Losses without counts. A change request has these for a CRD, and if it deletes nothing."""
 
 
 @dataclass(frozen=True, slots=True)

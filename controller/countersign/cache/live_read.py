@@ -82,7 +82,7 @@ class ApiLiveReader(ApiTargetReader):
         api: Api,
         get_cached: Callable[[], Snapshot],
         *,
-        clock_ahead: Callable[[], timedelta] = timedelta,
+        clock_ahead: Callable[[], timedelta] = lambda: timedelta(0),
     ) -> None:
         """`clock_ahead` returns how far our clock was ahead of the API server's last response."""
         super().__init__(api)

@@ -95,9 +95,8 @@ class ClusterCache:
     def snapshot(self) -> Snapshot:
         """The current view of the cache.
 
-        Read it before the next await, because the cache may change then. Raises CannotDecideError
-        if an object of `_CRITICAL_RESOURCES` is unparsable, or if kube-system is not cached yet.
-        `WatchedState` (informer.py) checks that the cache is fresh.
+        Raises CannotDecideError if an object of `_CRITICAL_RESOURCES` is unparsable, or if
+        kube-system is not cached yet. `WatchedState` (informer.py) checks that the cache is fresh.
         """
         for plural in _CRITICAL_RESOURCES:
             if self._unreadable[plural]:

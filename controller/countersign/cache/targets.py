@@ -212,7 +212,10 @@ class ApiTargetReader:
     async def _count_in_namespace(
         self, namespace: str, timeout: float, allow_stale: bool
     ) -> Losses:
-        """Counts a namespace's PVCs and load balancers. Raises ApiError, MalformedObjectError."""
+        """Counts a namespace's PVCs, even temporary ones, and its load balancers.
+
+        Raises ApiError, MalformedObjectError.
+        """
         path = build_namespace_path(namespace)
         pvcs, balancers = await asyncio.gather(
             self._list_objects(

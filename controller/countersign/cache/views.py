@@ -103,7 +103,7 @@ class LiveReader(Protocol):
     async def count_losses(self, target: Target, *, timeout: float) -> Losses:
         """Counts the losses quickly, as for a new change request. Raises CannotDecideError.
 
-        The API server may answer from its own cache, so the numbers can be stale. `read_live`
+        The API server may answer from its own cache, so the numbers can be stale. A live read
         counts again before a protected deletion is allowed.
         """
 

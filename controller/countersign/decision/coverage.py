@@ -111,7 +111,7 @@ def _is_undo_data(deletion: Deletion) -> bool:
 
 
 def _find_environments_for_undo_data(deletion: Deletion, snapshot: Snapshot) -> Environments:
-    """`default`, those that the ConfigMap's annotation names, and those that list ConfigMaps."""
+    """The environment `default`, those that the annotation names, and those that list the kind."""
     named = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
     found = tuple(
         each
@@ -122,7 +122,7 @@ def _find_environments_for_undo_data(deletion: Deletion, snapshot: Snapshot) -> 
 
 
 def _find_environments_for_crd(name: str, snapshot: Snapshot) -> Environments:
-    """`default`, and the environments that list the CRD's kind, whose objects go with the CRD.
+    """The environment `default`, and those that list the kind whose objects go with the CRD.
 
     If the kind is known to own data, all environments apply.
     """

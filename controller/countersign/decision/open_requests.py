@@ -79,8 +79,8 @@ def find_current_environments(
     """The environments in Enforce mode that would require approval if the change were sent now.
 
     The result can be incomplete, as for a PersistentVolume or a change to an environment, because
-    the change request has too little information. `find_approvers` adds the environments that the
-    change request names.
+    the change request has too little information. The caller adds the environments that the change
+    request names (`find_approvers`).
     """
     # For a change to a Reviewer, the change request already names the environments of that
     # Reviewer's teams, so look only for environments without teams.
@@ -109,12 +109,13 @@ def _find_affected_environments(
         return ()
     if target.kind == IDENTITIES:
         return tuple(snapshot.environments.values())
-    namespace = snapshot.namespaces.get(target.namespace or target.name)
-    if namespace is None and (target.namespace or target.kind == NAMESPACES):
+    name = get_affected_namespace(target)
+    if name and name not in snapshot.namespaces:
         return ()
     if target.is_access:
         return find_environments_for_access(target.namespace, snapshot)
-    labels = namespace.labels if namespace else {}
+    # Of a target's own labels, the snapshot has only those of namespaces.
+    labels = snapshot.namespaces[name].labels if target.kind == NAMESPACES else {}
     # A change request to relabel a namespace does not contain the new labels. It already names the
     # environments that the namespace was leaving when the request was opened, so add only
     # environments created later.

@@ -277,24 +277,25 @@ def _collect_votes(
 def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:
     """Whether one of the approvers might be behind the request without our knowing (invariant 3).
 
-    That is so for a machine, and for a person's username that no Reviewer has, such as a shared
-    admin account. It does not matter whether that person or their agent uses the username.
+    That is so for three kinds of requester:
 
-    `who` sends the admission request now, and is None outside of a decision.
+    1. A machine.
+    2. A person whose username no Reviewer has, as with a shared admin account.
+    3. An agent that uses its sponsor's username (`sponsorFrom: Username`), if no Reviewer has it.
+
+    `requester` is as the change request has recorded it. `who` is the requester as identified now,
+    and is None outside of a decision.
     """
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return True
-    username = requester.username
-    if requester.agents:
-        sponsors = requester.sponsors
-        if isinstance(who, Agent):
-            username = who.username
-            sponsors = who.sponsors
-        # An agent is taken to use a person's username only if that username is among its sponsors,
-        # as with `sponsorFrom: Username`.
-        if username not in sponsors:
-            return False
-    return not any(username in each.usernames for each in snapshot.reviewers.values())
+    if not requester.agents:
+        return not _is_registered(requester.username, snapshot)
+    agent = who if isinstance(who, Agent) else requester
+    return agent.username in agent.sponsors and not _is_registered(agent.username, snapshot)
+
+
+def _is_registered(username: str, snapshot: Snapshot) -> bool:
+    return any(username in reviewer.usernames for reviewer in snapshot.reviewers.values())
 
 
 def _count_for(

@@ -1,7 +1,6 @@
 """The read-only view of the cluster from which a decision is made.
 
-A snapshot of the cache shares some of its dictionaries, so it can change across an `await`
-(cache/store.py). The decision core never awaits.
+A snapshot shares its mappings with the cache, instead of copying them (cache/store.py).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -58,9 +57,13 @@ class EnvironmentIndex:
 class Snapshot:
     """The cluster's objects by name.
 
-    Read a snapshot before the next await, because the cache may change then. The cache may lag a
-    little behind the API server, so only a live read proves that an object does not exist. Even
-    then, the change requests and namespaces that it did not ask for come from the cache.
+    Across an await, its mappings may come to show newer objects. So a decision, which needs one
+    consistent state, never awaits. Later steps, such as counting pending requests, may read it
+    after an await, since newer objects do them no harm.
+
+    The cache may lag a little behind the API server, so only a live read proves that an object does
+    not exist. Even then, the change requests and namespaces that it did not ask for come from the
+    cache.
     """
 
     cluster: Cluster

@@ -102,4 +102,4 @@ def has_cascading_deletions(kind: GroupResource) -> bool:
         return False
     # Nothing more is recorded for a kind with fixed losses, such as a PVC or a CRD. Reviewers are
     # told that the objects of a CRD are permanently lost.
-    return kind not in KINDS or KINDS[kind].losses is None
+    return kind not in KINDS or KINDS[kind].fixed_losses is None

@@ -97,7 +97,7 @@ async def _check_target_unchanged(admission: Admission, change_request: ChangeRe
     try:
         live = await admission.read_target(change_request.target)
     except CannotDecideError:
-        # Accept the Approval. This check only warns the reviewer early: a changed target makes a
-        # different act, which the Approval does not cover.
+        # Accept the Approval. This check only spares the reviewer a useless signature: a changed
+        # target makes a different act, which the Approval would not cover.
         return
     check_target_unchanged(change_request, live)

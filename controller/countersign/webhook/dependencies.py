@@ -39,7 +39,7 @@ class DeletionRecorder(Protocol):
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
     ) -> AdmissionAnswer:
-        """Record a write that is about to be allowed, if that is left to this call.
+        """Record a write that is about to be allowed, unless the history's own webhook does.
 
         Return `allow`, or a denial if the write needs a copy and gets none. Raises
         CannotDecideError.

@@ -195,8 +195,7 @@ class ChangeEvaluator:
         if isinstance(change, Deletion):
             change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
-                # These are the losses of a deletion. If scaling to zero would delete PVCs,
-                # webhook/scale_down.py denies it instead of asking for approval.
+                # Discard the count: it is for deleting the workload, which this request does not.
                 counted = None
 
         # 2. Find the environments. Our custom resources have rules of their own.

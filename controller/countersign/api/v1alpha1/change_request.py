@@ -120,7 +120,7 @@ class ChangeModel(Closed):
 class LossesModel(Closed):
     """What the deletion destroys that manifests cannot recreate.
 
-    An omitted field was not counted. The webhook counts again before it allows the change.
+    An omitted field is unknown, or does not apply. The webhook counts again before it allows the change.
     """
 
     volumes: Annotated[
