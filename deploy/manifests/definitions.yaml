@@ -624,7 +624,7 @@ spec:
                     minLength: 1
                     type: string
                   uid:
-                    description: 'Its UID: an object created later under the same name is not covered. Omitted for a CREATE.'
+                    description: 'Its UID: an object created later under the same name is not covered. Omitted if the object does not exist yet.'
                     maxLength: 128
                     type: string
                 required:
@@ -637,15 +637,15 @@ spec:
                 description: What would change.
                 properties:
                   old:
-                    description: Digest of the object as it is (UPDATE, DELETE).
+                    description: Digest of what the object must contain before the change (UPDATE, DELETE).
                     maxLength: 71
                     type: string
                     x-kubernetes-validations:
                     - rule: self.matches("^(sha256:[0-9a-f]{64})?$")
                       message: 'write sha256: and 64 hex digits'
                   new:
-                    description: Digest of the object as it would be (UPDATE, CREATE), or of the labels and annotations that make a tool delete
-                      it (DELETE).
+                    description: Digest of what is written or of the access that is requested (UPDATE, CREATE), or of the labels and annotations
+                      that make a tool delete it (DELETE).
                     maxLength: 71
                     type: string
                     x-kubernetes-validations:

@@ -316,12 +316,18 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What a protected change does to its target: `spec.change` of a ChangeRequest."""
+    """The digests that bind an approval to what a change does, and the lines that describe that.
+
+    This is `spec.change` of a ChangeRequest. The classes of decision/classify.py call it `digests`.
+    """
 
     old: str = ""
-    """The digest of the stored object, `sha256:<hex>`. Empty if the operation is CREATE."""
+    """A digest of what must be there before the change, `sha256:<hex>`. Empty for a CREATE."""
     new: str = ""
-    """The digest of what is written. A deletion has one only if a label or annotation causes it."""
+    """A digest of what is written, or of the access that is requested.
+
+    A deletion has one only if a label or annotation causes it.
+    """
     lines: tuple[str, ...] = ()
     """The human-readable description of the change."""
     replicas: int | None = None
@@ -352,7 +358,7 @@ class Losses:
       provisional, until the live read has counted.
     - A number.
     - Unknown: `volumes` is None. The target may hold data that is not in PVCs, as a CRD may. So it
-      is protected like data, but there is no number that a later count could exceed.
+      is protected like data.
 
     A change request stores only the two counts, so the other fields do not take part in `==`.
     """
@@ -381,7 +387,7 @@ class Losses:
     """The workloads that the target owns. Not looked up for the kinds in protected_kinds.py."""
 
     def exceed(self, approved: "Losses") -> bool:
-        """Whether a count is higher than the approved one. An unknown count is never higher."""
+        """Whether a count is higher than the approved one. Unknown volumes count as zero here."""
         if (self.volumes or 0) > (approved.volumes or 0):
             return True
         # Older change requests for a Service did not count its load balancer.
@@ -391,7 +397,10 @@ class Losses:
 
 
 UNCOUNTABLE_LOSSES: Final = Losses()
-"""Losses without counts. A change request has these for a CRD, and if it deletes nothing."""
+"""The losses of a deletion for which nothing can be counted, as for a CRD."""
+
+NOT_A_DELETION: Final = Losses()
+"""What the change request of any other change has in place of losses: no counts."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -206,7 +206,9 @@ class ApiTargetReader:
                         target, losses, timeout, extra_kinds
                     )
                 return losses
-        except (ApiError, MalformedObjectError, TimeoutError) as error:
+        except TimeoutError as error:
+            raise CannotDecideError("counting the losses took too long.") from error
+        except (ApiError, MalformedObjectError) as error:
             raise CannotDecideError(f"counting the losses failed ({error}).") from error
 
     async def _count_in_namespace(

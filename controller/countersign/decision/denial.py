@@ -5,7 +5,7 @@ These are the rules for writing them:
 - Make the first line and the last line each understandable alone, because agents read
   `2>&1 | head -1` and `| tail -1`.
 - Repeat the main point in a warning, because `helm uninstall` shows nothing else. The exceptions
-  are `deny_invalid_resource` and `_warn_only_for_helm`.
+  are `deny_invalid_resource` and `_drop_warnings_unless_helm`.
 - Speak only of this request, because we do not know what happened to other requests of the same
   command.
 - Show agents no command that approves, and suggest only changes that destroy nothing. An eager
@@ -125,7 +125,7 @@ class _PendingDenial:
         answer = self._build(
             f"{self._opening} It needs approval too. Report it; try no workaround.{self._in_place}"
         )
-        return self._warn_only_for_helm(answer, *answer.warnings)
+        return self._drop_warnings_unless_helm(answer, *answer.warnings)
 
     def build_for_program(self, report: str) -> AdmissionAnswer:
         """For an agent or a machine. `report` says who should get the change request's name."""
@@ -136,9 +136,10 @@ class _PendingDenial:
             f"{self._opening} {report} {self.context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
             " ".join(each for each in details if each),
         )
-        # http/admission_review.py truncates long warnings, so this one does not repeat the name.
+        # Long warnings are truncated (http/admission_review.py), so the command in this one has the
+        # placeholder NAME instead of the name.
         gist = f"countersign: {self._opening} {report} {_format_wait_instruction('NAME')}"
-        return self._warn_only_for_helm(answer, gist)
+        return self._drop_warnings_unless_helm(answer, gist)
 
     def build_for_confirmer(self, confirmer: str) -> AdmissionAnswer:
         name = self.request.meta.name
@@ -208,7 +209,7 @@ class _PendingDenial:
         causes = _build_causes("Pending", self.request.meta.name, needs_human=True)
         return _build_denial(Reason.PENDING, causes, *lines)
 
-    def _warn_only_for_helm(self, answer: AdmissionAnswer, *gist: str) -> AdmissionAnswer:
+    def _drop_warnings_unless_helm(self, answer: AdmissionAnswer, *gist: str) -> AdmissionAnswer:
         """Warn with `gist` and the Helm hints if there are such hints, and otherwise not at all.
 
         `helm uninstall` shows only warnings. Other tools show the message, which `gist` repeats.

@@ -113,7 +113,10 @@ def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Colle
 
 
 def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
-    """Whether the change request counts as pending. One without any Approval always does."""
+    """Whether the change request counts as pending.
+
+    One without any Approval always does, even a withdrawn one, which `_is_obsolete` discounts.
+    """
     if request.meta.name not in snapshot.approvals:
         return True
     return evaluate_change_request(request, snapshot, now).phase is RequestPhase.PENDING

@@ -1,7 +1,7 @@
 """Finds out whether an open change request still needs approval, and from which environments.
 
-This module sees only the change request, which lacks the requester's groups and the target object.
-So its answers can differ from the webhook's decision on the admission request.
+This module sees only the change request, which lacks the requester's groups and the target object,
+and it assumes the standard profile. So its answers can differ from the webhook's decision.
 
 The operator shows a pending request that no longer needs approval as expired. That allows nothing.
 If it needs approval again before its expiry time, the operator shows it as pending again.

@@ -100,8 +100,8 @@ class OwnWorkCheck:
     def passes_in(self, environment: ProtectedEnvironment) -> bool:
         """Whether the requester recently created the target, and created what goes with it."""
         losses = self.losses
-        # `workloads` is looked up only for a kind that is not protected by itself. Without volumes,
-        # such an object is protected only for its workloads, so their creators and ages decide.
+        # Take a custom resource that owns only Deployments. It is protected just because of them,
+        # so their creators and ages decide. `workloads` is empty for the kinds in `KINDS`.
         if losses and losses.workloads and losses.volumes == 0:
             are_own = self._are_workloads_own(losses, environment)
             return are_own and not self._replaces_deleted_object()

@@ -66,40 +66,43 @@ def bind_workload_deletion(
     return replace(deletion, digests=digests, scale_to_zero=scale_to_zero)
 
 
-def matches_live_target(request: ChangeRequest, live: JsonObject) -> bool:
+def matches_live_target(change_request: ChangeRequest, live: JsonObject) -> bool:
     """Whether the live object is still what the change request asked to delete or scale to zero.
 
     A workload that had zero replicas then, and is running now, does not match.
     """
-    if request.is_scale_to_zero:
-        return request.change.old == _compute_deletion_digest_with_replicas(live, 0)
-    if request.change.old == compute_deletion_digest(live):
+    digest = change_request.change.old
+    if change_request.is_scale_to_zero:
+        return digest == _compute_deletion_digest_with_replicas(live, 0)
+    if digest == compute_deletion_digest(live):
         return True
-    recorded = request.change.replicas
-    if request.target.kind not in SCALABLE_KINDS or recorded is None or recorded <= 0:
+    recorded = change_request.change.replicas
+    if change_request.target.kind not in SCALABLE_KINDS or recorded is None or recorded <= 0:
         return False
-    return request.change.old == _compute_deletion_digest_with_replicas(live, recorded)
+    return digest == _compute_deletion_digest_with_replicas(live, recorded)
 
 
-def is_request_outdated(request: ChangeRequest, live: JsonObject | None) -> bool:
+def is_request_outdated(change_request: ChangeRequest, live: JsonObject | None) -> bool:
     """Whether the target of a deletion or a scale to zero still exists, but has another digest.
 
     Our custom resources are not checked.
     """
-    if request.operation != Operation.DELETE and not request.is_scale_to_zero:
+    target = change_request.target
+    if change_request.operation != Operation.DELETE and not change_request.is_scale_to_zero:
         return False
-    if request.target.kind in CONFIG_KINDS or get_uid(live) != request.target.uid:
+    if target.kind in CONFIG_KINDS or get_uid(live) != target.uid:
         return False
-    return not matches_live_target(request, live or {})
+    return not matches_live_target(change_request, live or {})
 
 
-def check_target_unchanged(request: ChangeRequest, live: JsonObject | None) -> None:
+def check_target_unchanged(change_request: ChangeRequest, live: JsonObject | None) -> None:
     """Raises ApprovalRefused if `is_request_outdated`, because an approval would be useless."""
-    if is_request_outdated(request, live):
+    if is_request_outdated(change_request, live):
+        verb = "stop" if change_request.is_scale_to_zero else "delete"
         raise ApprovalRefused(
             ApprovalFault.ENDED,
-            f"The change request {request.meta.name} has ended: "
-            f"{request.target.name} was changed after the request to {'stop' if request.is_scale_to_zero else 'delete'} it. "
+            f"The change request {change_request.meta.name} has ended: "
+            f"{change_request.target.name} was changed after the request to {verb} it. "
             "The requester must run the same command again, which creates a new change request.",
         )
 

@@ -104,9 +104,7 @@ class AgentRuleEvaluator:
                 live_read = await self._live.read_live(query, timeout=timeout)
                 return await self._evaluate(request, live_read.snapshot, timeout)
         except TimeoutError as error:
-            raise CannotDecideError(
-                "reading the ServiceAccount's permissions took too long."
-            ) from error
+            raise CannotDecideError("reading what the agent rules need took too long.") from error
 
     async def _evaluate(
         self, request: Request, snapshot: Snapshot, timeout: float

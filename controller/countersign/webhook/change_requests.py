@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
 from countersign.api.types import (
-    UNCOUNTABLE_LOSSES,
+    NOT_A_DELETION,
     ChangeRequest,
     Losses,
     Meta,
@@ -19,7 +19,7 @@ from countersign.api.types import (
     Target,
 )
 from countersign.cache.views import LiveReader
-from countersign.decision.decide import DecisionFacts, get_change_operation
+from countersign.decision.decide import DecisionFacts
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import (
     PendingRequestLimits,
@@ -152,7 +152,7 @@ class ChangeRequestOpener:
         Raises CannotDecideError.
         """
         # The name depends only on the act and the round, so the losses do not matter here.
-        draft = draft_change_request(facts, verdict, UNCOUNTABLE_LOSSES, self._ttl)
+        draft = draft_change_request(facts, verdict, Losses(), self._ttl)
         for name in list_request_names(draft):
             existing = await self._store.get(name, timeout=timeout)
             if existing is None or _is_same_round(existing, draft):
@@ -245,17 +245,16 @@ def draft_change_request(
 
     Its statement is rendered from the fields that reviewers sign (signatures/statement.py).
     """
-    if facts.is_scale_to_zero:  # It deletes nothing, so its change request has no counts.
-        losses = UNCOUNTABLE_LOSSES
-    change = facts.act.change
-    if not change.lines:
-        change = replace(change, lines=format_owned_object_lines(losses.pvcs, losses.workloads))
+    if facts.is_scale_to_zero:
+        losses = NOT_A_DELETION
+    act = facts.act
+    lines = act.change.lines or format_owned_object_lines(losses.pvcs, losses.workloads)
     draft = ChangeRequest(
         meta=Meta(name=""),
         cluster=facts.snapshot.cluster,
-        operation=get_change_operation(facts.change),
-        target=facts.change.target,
-        change=change,
+        operation=act.operation,
+        target=act.target,
+        change=replace(act.change, lines=lines),
         losses=losses,
         requester=_build_requester(facts.who),
         environments=tuple(sorted(environment.meta.name for environment in verdict.environments)),

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import assert_never
 
 from countersign.api.protected_kinds import KINDS, NAMESPACES
-from countersign.api.types import UNCOUNTABLE_LOSSES, ChangeRequest, Losses
+from countersign.api.types import NOT_A_DELETION, ChangeRequest, Losses
 from countersign.decision import denial
 from countersign.decision.advice import build_advice
 from countersign.decision.classify import Deletion
@@ -185,7 +185,7 @@ async def count_losses(admission: Admission, facts: DecisionFacts) -> Losses:
     """
     target = facts.change.target
     if not isinstance(facts.change, Deletion):
-        return UNCOUNTABLE_LOSSES
+        return NOT_A_DELETION
     if target in facts.losses:
         return facts.losses[target]
     timeout = admission.compute_timeout(API_CALL_TIMEOUT)

@@ -135,7 +135,10 @@ class Evaluation:
 
     @property
     def needs_retention(self) -> bool:
-        """Whether the verdict allows a deletion whose data must be retained."""
+        """Whether the verdict allows a deletion whose data must be retained.
+
+        That data is its volumes and, if it is approved, the history's copies of its objects.
+        """
         verdict = self.verdict
         if not isinstance(verdict, AllowVerdict) or self.facts.is_scale_to_zero:
             return False

@@ -9,9 +9,9 @@
 5. Let the history copy what an allowed write destroys. If it cannot, the write may still be denied.
 6. Record the decision in the decision log (invariant 11).
 
-The history is the store from which `undo` restores objects (features/undo/history). It is called in
-three steps. For an approved deletion, step 3 waits until the history is ready for everything that
-goes with the target, and step 4 records the target. Step 5 is for all other writes.
+The history is the store from which `undo` restores objects (features/undo/history). For an approved
+deletion whose data must be retained, step 3 waits until the history is ready for everything that
+goes with the target, and step 4 records the target. So step 5 leaves approved deletions alone.
 
 An error that ends a step becomes a denial (invariant 1). Only a revocation is allowed if we cannot
 decide on it (invariant 8).
@@ -318,6 +318,7 @@ class AdmissionPipeline:
 def _must_count_losses_first(evaluation: Evaluation) -> bool:
     """Whether a new change request's environments may depend on what is deleted with the target.
 
+    For example, a Deployment that owns PVCs is also covered by environments that protect only data.
     An allow needs no count in step 2, because the live read of step 3 counts.
 
     A namespace's environments depend only on its labels, so its PVCs are counted later, when the

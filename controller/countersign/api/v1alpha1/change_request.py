@@ -90,7 +90,7 @@ class TargetModel(Closed):
     uid: Annotated[
         _Uid,
         Field(
-            description="Its UID: an object created later under the same name is not covered. Omitted for a CREATE."
+            description="Its UID: an object created later under the same name is not covered. Omitted if the object does not exist yet."
         ),
     ] = ""
 
@@ -99,12 +99,15 @@ class ChangeModel(Closed):
     """What would change."""
 
     old: Annotated[
-        _Digest, Field(description="Digest of the object as it is (UPDATE, DELETE).")
+        _Digest,
+        Field(
+            description="Digest of what the object must contain before the change (UPDATE, DELETE)."
+        ),
     ] = ""
     new: Annotated[
         _Digest,
         Field(
-            description="Digest of the object as it would be (UPDATE, CREATE), or of the labels and annotations that make a tool delete it (DELETE)."
+            description="Digest of what is written or of the access that is requested (UPDATE, CREATE), or of the labels and annotations that make a tool delete it (DELETE)."
         ),
     ] = ""
     lines: Annotated[
