@@ -142,8 +142,9 @@ class Evaluation:
         verdict = self.verdict
         if not isinstance(verdict, AllowVerdict) or self.facts.is_scale_to_zero:
             return False
-        if verdict.reason is Reason.OWN_WORK:
-            return get_own_work_retention(verdict.environments) > timedelta()
+        # With AUDIT too, any environment in Enforce mode has allowed the change as own work.
+        if verdict.reason in (Reason.OWN_WORK, Reason.AUDIT):
+            return get_own_work_retention(self.facts.applicable.environments) > timedelta()
         if verdict.change_request is None or not isinstance(self.facts.change, Deletion):
             return False
         return get_retention_period(verdict.change_request, self.facts.snapshot) > timedelta()

@@ -190,3 +190,13 @@ def test_only_the_newest_50_volumes_of_deleted_agent_created_pvcs_stay_retained(
     assert [get_retention_state(story.world, each)[0] for each in volumes] == ["Delete"] * 2 + [
         "Retain"
     ] * 50
+
+
+def test_own_work_waits_for_its_volume_also_beside_an_environment_in_audit_mode(story, operator):
+    story.update_spec("protectedenvironments", "default", ownWork="1d")
+    spec = {"protectFrom": "Agents", "mode": "Audit"}
+    story.world.create("protectedenvironments", "trial", spec=spec)
+    create_bound_pvc(story.world, "data", **OWN_WORK_METADATA)
+    assert request_deletion(story, CLAIMS, "data").reason is Reason.NOT_KEPT
+    reconcile_with_retention(operator)
+    assert request_deletion(story, CLAIMS, "data").reason is Reason.AUDIT
