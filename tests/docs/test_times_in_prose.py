@@ -6,14 +6,13 @@ import re
 from tests.controlplane.paths import ROOT
 
 SOURCE = ROOT / "controller/countersign"
-FOR_PROGRAMS = re.compile(r"\b(render_time\w*|format_timestamp|isoformat)\(")
+FOR_PROGRAMS = re.compile(r"\b(render_time\w*|isoformat)\(")
 EXCEPTIONS = {
     "api/sentences.py": "released plugins parse these sentences",
     "decision/emergency.py": "it names the value to write into spec.glass.from",
     "operator/leader_election.py": "a field of the Lease",
     "operator/protection/lockdown.py": "a stored field",
     "policies/hardened/destructive_updates.py": "a CEL timestamp",
-    "signatures/statement.py": "signed text",
 }
 
 

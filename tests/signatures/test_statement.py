@@ -33,7 +33,6 @@ from countersign.signatures.change_lines import format_change_lines
 from countersign.signatures.ssh_key import parse_public_key
 from countersign.signatures.statement import (
     compute_act_digest,
-    format_timestamp,
     list_request_names,
     render_text_to_sign,
 )
@@ -106,12 +105,9 @@ def test_statement_lines_are_printable_ascii_and_parse_back_to_their_values(
 
 
 def test_statement_timestamps_are_whole_seconds_in_utc() -> None:
-    assert (
-        format_timestamp(
-            datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2)))
-        )
-        == "2026-11-22T21:30:15Z"
-    )
+    moment = datetime(2026, 11, 22, 23, 30, 15, 999_999, tzinfo=timezone(timedelta(hours=2)))
+    text = render_text_to_sign(build_change_request(expires_at=moment))
+    assert text.endswith('\nexpiresAt: "2026-11-22T21:30:15Z"\n')
 
 
 # ── vectors ───────────────────────────────────────────────────────────────────────────────────────

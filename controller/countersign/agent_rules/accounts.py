@@ -172,7 +172,8 @@ def build_privileged_account_cel_filter(
     """
 
     def render_filter_cel(inputs: RuleFilterInputs) -> str:
-        # In these expressions, the CEL variable `name` is the ServiceAccount's name.
+        # CEL has no `let`, so `[value].exists(name, …)` binds a value to a variable. Here,
+        # `name` is the ServiceAccount's name.
         namespace = NAMESPACE.cel
         listed = {*inputs.privileged_accounts.accounts, *inputs.agents} - BUILT_IN_ACCOUNTS
         is_listed = inputs.render_namespaced_name_match_cel(listed, "name")

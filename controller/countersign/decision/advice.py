@@ -12,7 +12,7 @@ from typing import Final
 from countersign.api.names import GROUP, PERSON_PREFIX
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS, RUNNING_KINDS
 from countersign.api.types import ChangeRequest, Mode
-from countersign.decision.classify import Deletion, is_only_scale_to_zero
+from countersign.decision.classify import Deletion, is_scale_to_zero
 from countersign.decision.decide import DecisionFacts
 from countersign.decision.own_work import NEVER_OWN, get_creator_of_target, list_creator_names
 from countersign.decision.queues import build_requester_queue_key
@@ -66,7 +66,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
         return DenialAdvice(can_confirm=can_confirm)
     deletes = request.operation is Operation.DELETE
     hint = ""
-    if is_only_scale_to_zero(request):
+    if is_scale_to_zero(request):
         hint = _SCALE_TO_ZERO_HINT
     elif deletes and _LAST_APPLIED_ANNOTATION in change.annotations:
         hint = _APPLIED_FILE_HINT

@@ -59,7 +59,7 @@ class Deletion:
     It is "" for other cluster-scoped objects, including a Namespace.
     """
     scale_to_zero: Change | None = None
-    """If the request only scales to zero: the digests of that act, which replace `digests`.
+    """If the request only scales to zero: its own digests, besides those of the deletion.
 
     `bind_workload_deletion` sets it after the classification (decision/scale_to_zero.py). The same
     environments apply as to a deletion that removes no PVCs. An approval of this act does not cover
@@ -273,8 +273,8 @@ def _get_owner_uids(document: JsonObject | None) -> set[str]:
     return {get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")}
 
 
-def is_only_scale_to_zero(request: Request) -> bool:
-    """Whether the update sets zero replicas, and adds no owner. It may change other fields too."""
+def is_scale_to_zero(request: Request) -> bool:
+    """Whether the update sets zero replicas. With a new owner, it counts as a deletion instead."""
     return has_zero_replicas(request) and not _adds_owner_reference(request)
 
 
@@ -306,7 +306,7 @@ def _classify_stateful_set_scale_down(request: Request) -> StatefulSetShrink | U
     target = _build_target(request)
     if request.kind == STATEFUL_SETS:
         new = request.object if request.operation is Operation.CREATE else None
-        return StatefulSetShrink(target, target, new, scales_to_zero=is_only_scale_to_zero(request))
+        return StatefulSetShrink(target, target, new, scales_to_zero=is_scale_to_zero(request))
     # The target is an autoscaler.
     name = get_string(request.object, "spec", "scaleTargetRef", "name")
     stateful_set = Target(

@@ -21,7 +21,7 @@ from countersign.api.types import (
     Target,
 )
 from countersign.decision.identify import Actor, Human
-from countersign.decision.passkeys import check_passkey_host
+from countersign.decision.passkeys import explain_foreign_passkey
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
     ApprovalFault,
@@ -80,10 +80,11 @@ def _can_confirm_with(
     snapshot: Snapshot,
     now: datetime,
 ) -> bool:
+    """That the key requires a touch was checked at its registration (config_validation.py)."""
     if key.not_after is not None and now >= key.not_after:
         return False
     public = try_parse_public_key(key.public_key)
-    if public is None or check_passkey_host(public, snapshot.web_ui):
+    if public is None or explain_foreign_passkey(public, snapshot.web_ui):
         return False
     return is_key_type_accepted(environments, is_hardware_key=public.hardware)
 

@@ -256,7 +256,8 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
     request = current.request
     state = current.state
     match state.phase:
-        case RequestPhase.PENDING | RequestPhase.USABLE:  # Rule 5 has allowed a usable one.
+        # USABLE cannot occur here, because rule 5 has returned for it.
+        case RequestPhase.PENDING | RequestPhase.USABLE:
             return AwaitingApproval(environments, change_request=request, state=state)
         case RequestPhase.ENDED:
             return NeedsChangeRequest(environments, request, state)

@@ -115,7 +115,8 @@ def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Colle
 def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
     """Whether the change request counts as pending.
 
-    One without any Approval always does, even a withdrawn one, which `_is_obsolete` discounts.
+    To save time, one without any Approval is not evaluated. If it was withdrawn, `_is_obsolete`
+    discounts it.
     """
     if request.meta.name not in snapshot.approvals:
         return True

@@ -98,22 +98,25 @@ class OwnWorkCheck:
         return list_creator_names(self.who)
 
     def passes_in(self, environment: ProtectedEnvironment) -> bool:
-        """Whether the requester recently created the target, and created what goes with it."""
+        """Whether all that the deletion would take from the environment is the requester's own."""
         losses = self.losses
-        # Take a custom resource that owns only Deployments. It is protected just because of them,
-        # so their creators and ages decide. `workloads` is empty for the kinds in `KINDS`.
+        # An object such as a custom resource that owns only Deployments is protected just because
+        # of them. `workloads` is empty for the kinds that are protected themselves.
         if losses and losses.workloads and losses.volumes == 0:
-            are_own = self._are_workloads_own(losses, environment)
-            return are_own and not self._replaces_deleted_object()
+            is_own = self._are_workloads_own(losses, environment)
+        else:
+            is_own = self._is_target_own(environment)
+        return is_own and not self._replaces_deleted_object()
+
+    def _is_target_own(self, environment: ProtectedEnvironment) -> bool:
+        """Whether the requester recently created the target, and created what goes with it."""
         if not self.creator_names or not self._is_recent(self.created, environment):
             return False
         if not _can_kind_be_own_work(self.deletion.kind, environment):
             return False
         if not self._may_have_created_target():
             return False
-        if self._replaces_deleted_object():
-            return False
-        return losses is None or self._are_losses_own(losses, environment)
+        return self.losses is None or self._are_losses_own(self.losses, environment)
 
     def _is_recent(self, created: datetime | None, environment: ProtectedEnvironment) -> bool:
         if created is None or environment.own_work is None:
@@ -152,6 +155,7 @@ class OwnWorkCheck:
         return creators is not None and creators <= self.creator_names
 
     def _are_workloads_own(self, losses: Losses, environment: ProtectedEnvironment) -> bool:
+        """Whether the requester recently created each workload, whoever created their owner."""
         if self.deletion.kind in environment.resources:
             return False
         return all(

@@ -22,7 +22,7 @@ class WebUiConfig:
     """How far in the future a passkey's `notAfter` may be when it is registered or renewed."""
 
 
-def check_passkey_host(key: PublicKey, web_ui: WebUiConfig | None) -> str:
+def explain_foreign_passkey(key: PublicKey, web_ui: WebUiConfig | None) -> str:
     """Why this passkey is not valid for this cluster; "" if it is, or if the key is no passkey."""
     if not key.site:
         return ""
@@ -46,7 +46,7 @@ def validate_new_passkey(
     A reviewer who approves with kubectl loses that ability with their cluster credentials. A
     passkey needs no cluster credentials, so it must expire.
     """
-    if fault := check_passkey_host(public_key, web_ui):
+    if fault := explain_foreign_passkey(public_key, web_ui):
         yield f"The key {reviewer_key.name!r} cannot be registered: {fault}"
         return
     if web_ui is None or not public_key.site:

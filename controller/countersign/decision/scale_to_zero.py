@@ -20,7 +20,7 @@ from typing import Final
 from countersign.api.digests import compute_deletion_digest, hash_canonical_json
 from countersign.api.protected_kinds import CONFIG_KINDS, SCALABLE_KINDS
 from countersign.api.types import Change, ChangeRequest
-from countersign.decision.classify import Deletion, is_only_scale_to_zero
+from countersign.decision.classify import Deletion, is_scale_to_zero
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
@@ -57,7 +57,7 @@ def bind_workload_deletion(
             digests = Change(earlier.change.old, replicas=earlier.change.replicas)
             break
     scale_to_zero = None
-    if is_only_scale_to_zero(request):
+    if is_scale_to_zero(request):
         scale_to_zero = Change(
             old=_compute_deletion_digest_with_replicas(live, 0),
             new=_ZERO_REPLICAS_DIGEST,

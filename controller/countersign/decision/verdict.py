@@ -20,6 +20,7 @@ class AllowVerdict:
 
     reason: Reason
     environments: Environments = ()
+    """For the logs: the environments to which `reason` applies."""
     change_request: ChangeRequest | None = None
     """The approved or confirmed change request that allows the change, if any.
 

@@ -16,7 +16,7 @@ from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval, ChangeRequest, Reviewer, ReviewerKey
 from countersign.api.usernames import casefold_username
 from countersign.decision.identify import Agent, Human, Machine
-from countersign.decision.passkeys import WebUiConfig, check_passkey_host
+from countersign.decision.passkeys import WebUiConfig, explain_foreign_passkey
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import CountersignError
@@ -197,7 +197,7 @@ def verify_approval_signature(
             ApprovalFault.EXPIRED_KEY,
             f"The key {key.name} of {reviewer.meta.name} expired at {format_time(key.not_after)}; register a new one. An administrator adds it with `kubectl countersign add reviewer NAME --keys FILE`.",
         )
-    if fault := check_passkey_host(public, web_ui):
+    if fault := explain_foreign_passkey(public, web_ui):
         raise ApprovalRefused(
             ApprovalFault.FOREIGN_PASSKEY,
             f"The key {key.name} of {reviewer.meta.name} does not count: {fault}",
@@ -240,7 +240,8 @@ def get_ssh_signature_namespace(verdict: ReviewerVerdict, *, covers_several_requ
 def _build_signed_text(approval: Approval, statement: bytes) -> bytes:
     """The text that the reviewer had to sign: the statement, or a list of statements' checksums.
 
-    A list always contains this request's line, even if the Approval leaves it out.
+    This request's line is added to the Approval's lines, which are then sorted and deduplicated. So
+    a signature over a list without that line does not verify.
     """
     if not approval.statements:
         return statement

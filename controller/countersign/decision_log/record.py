@@ -72,8 +72,7 @@ def build_record_of_undecided_write(
     who: dict[str, object] = {}
     if agent:
         who = {"kind": "Agent", "agents": list(agent.identities), "sponsors": list(agent.sponsors)}
-    # Set `changeRequest` to an empty string, so that log readers can skip this record without
-    # parsing it.
+    # reader.py skips the lines that contain an empty `changeRequest`, without parsing them.
     return {**who, **_build_request_fields(request, now), "attempted": True, "changeRequest": ""}
 
 

@@ -8,7 +8,6 @@ import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from functools import cached_property
 from typing import Final
 
@@ -16,6 +15,7 @@ from countersign.api.digests import hash_canonical_json
 from countersign.api.names import SIGNED_API_VERSION
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import Change, ChangeRequest, Target
+from countersign.kube.times import render_time
 
 _NAME_DIGEST_LENGTHS: Final = (8, 16, 32, 64)
 
@@ -113,11 +113,6 @@ def render_text_to_sign(request: ChangeRequest) -> str:
     return "\n".join(lines) + "\n"
 
 
-def format_timestamp(moment: datetime) -> str:
-    """RFC 3339, whole seconds, UTC."""
-    return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-
-
 def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]:
     target = request.target
     change = request.change
@@ -144,7 +139,7 @@ def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]
     yield "environments", request.environments
     yield "required", request.required
     yield "round", request.round
-    yield "expiresAt", format_timestamp(request.expires_at)
+    yield "expiresAt", render_time(request.expires_at)
 
 
 def _to_printable_json(value: object) -> str:

@@ -41,6 +41,8 @@ class DeletionRecorder(Protocol):
     ) -> AdmissionAnswer:
         """Record a write that is about to be allowed, unless the history's own webhook does.
 
+        An approved deletion is left to `record_approved_deletion`.
+
         Return `allow`, or a denial if the write needs a copy and gets none. Raises
         CannotDecideError.
         """

@@ -199,7 +199,7 @@ class ChangeEvaluator:
         if isinstance(change, Deletion):
             change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
-                # Discard the count: it is for deleting the workload, which this request does not.
+                # What a deletion would take along has no bearing on which environments apply.
                 counted = None
 
         # 2. Find the environments. Our custom resources have rules of their own.

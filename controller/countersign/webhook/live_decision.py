@@ -106,7 +106,7 @@ def _list_round_names(act: Act, snapshot: Snapshot) -> Iterator[str]:
         next_round = current.round + 1
     for name in act.list_request_names(next_round):
         yield name
-        # A round gets a later name only if another act's change request has taken this one.
+        # Look at a later name only if another act's change request has taken this one.
         holder = snapshot.requests.get(name)
         if holder is None or compute_act_digest(holder) == act.digest:
             return

@@ -11,7 +11,7 @@
 
 The history is the store from which `undo` restores objects (features/undo/history). For an approved
 deletion whose data must be retained, step 3 waits until the history is ready for everything that
-goes with the target, and step 4 records the target. So step 5 leaves approved deletions alone.
+goes with the target, and step 4 records the target. In step 5, the history skips these.
 
 An error that ends a step becomes a denial (invariant 1). Only a revocation is allowed if we cannot
 decide on it (invariant 8).
@@ -44,6 +44,7 @@ from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import (
     AllowVerdict,
+    AwaitingApproval,
     Denial,
     DenyVerdict,
     Forbidden,
@@ -266,8 +267,7 @@ class AdmissionPipeline:
 
     def _has_recent_approval(self, verdict: Denial) -> bool:
         return (
-            verdict.reason is Reason.PENDING
-            and verdict.change_request is not None
+            isinstance(verdict, AwaitingApproval)
             and verdict.change_request.meta.name in self._recent_approvals
         )
 

@@ -89,7 +89,7 @@ async def deny_if_scale_to_zero_deletes_pvcs(
 
     The change request does not list them as losses, and their volumes would not be retained. Own
     work is denied too. The callers skip this check if no environment in Enforce mode requires
-    approval from the requester, and during break-glass.
+    approval from the requester, or if break-glass allows the request.
     """
     request = admission.request
     old = request.old_object

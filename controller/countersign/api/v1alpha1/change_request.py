@@ -37,7 +37,7 @@ from countersign.api.v1alpha1.base import (
 )
 from countersign.api.v1alpha1.deletion_status import LossDetailsModel, RetentionModel
 from countersign.kube.document import Json, JsonObject, get_mapping, get_string, get_string_map
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import parse_optional_time, render_time
 
 _Uid = Annotated[str, Field(max_length=128)]
 _Digest = Annotated[str, Field(max_length=71, pattern=DIGEST)]
@@ -458,8 +458,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
     expired_at = None
     if outcome == Outcome.EXPIRED and (settled := conditions.get("Settled")):
         expiry_reason = settled.reason
-        if settled.last_transition_time:
-            expired_at = parse_time(settled.last_transition_time)
+        expired_at = parse_optional_time(settled.last_transition_time)
 
     return ChangeRequest(
         meta=meta,

@@ -17,9 +17,8 @@ from countersign.decision.scale_to_zero import get_replica_count, is_request_out
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import Vote
 from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
-from countersign.kube.times import format_time
+from countersign.kube.times import format_time, render_time
 from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
-from countersign.signatures.statement import format_timestamp
 
 NOT_NEEDED: Final = "NotNeeded"
 """The reason in the conditions of a request that currently needs no approval.
@@ -271,7 +270,7 @@ def build_change_request_status_update(
 
 
 def _render_vote(vote: Vote) -> JsonObject:
-    entry = {"reviewer": vote.reviewer, "key": vote.key, "at": format_timestamp(vote.at)}
+    entry = {"reviewer": vote.reviewer, "key": vote.key, "at": render_time(vote.at)}
     if comment := _clean_comment(vote.comment):
         entry["comment"] = comment
     return entry

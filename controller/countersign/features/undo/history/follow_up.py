@@ -18,7 +18,7 @@ from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Losses, Mode, Target
 from countersign.decision import denial
 from countersign.decision.advice import build_helm_warnings
-from countersign.decision.classify import PODS, Deletion, is_only_scale_to_zero, parse_deletion
+from countersign.decision.classify import PODS, Deletion, is_scale_to_zero, parse_deletion
 from countersign.decision.decide import DecisionFacts
 from countersign.decision.follow_up import (
     FollowUpBlock,
@@ -173,7 +173,7 @@ class FollowUpDenier:
 
         It does so because of the object's kind, or because the object owns data or workloads.
         """
-        if request.operation is not Operation.DELETE and not is_only_scale_to_zero(request):
+        if request.operation is not Operation.DELETE and not is_scale_to_zero(request):
             return False
         facts = self._evaluate(request, change, {})
         if _is_enforced(facts) or facts.is_scale_to_zero:
