@@ -2,7 +2,7 @@
 
 from countersign.api.types import Target
 from countersign.cache.owners import OwnerResolver, find_owned_pvcs
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 from tests.support.world import MemoryApi
 
 SERVED = {
@@ -20,12 +20,13 @@ GROUPS = {"ConfigMap": "v1", "Pod": "v1", "StatefulSet": "apps/v1"}
 class OwnershipGraph:
     """Objects that own each other, with UIDs like `Database/db`.
 
-    Reading any kind in `secret` is forbidden.
+    Reading any kind in `secret` is forbidden, and reading one in `busy` times out.
     """
 
     def __init__(self, **owned_by):
         self.owned_by = {name.replace("_", "/"): owner for name, owner in owned_by.items()}
         self.secret = set()
+        self.busy = set()
         self.reads = []
         self.api = MemoryApi()
         for path, kinds in SERVED.items():
@@ -37,7 +38,9 @@ class OwnershipGraph:
     async def read(self, target):
         self.reads.append(target.uid)
         if target.resource in self.secret:
-            raise CannotDecideError("forbidden")
+            raise ForbiddenKindError("forbidden")
+        if target.resource in self.busy:
+            raise CannotDecideError("timed out")
         return self.object(target.uid, namespace=target.namespace)
 
     def object(self, uid, *, namespace="shop", **metadata):

@@ -1,7 +1,11 @@
 """Which workloads are deleted with an object, and how few owners are read to find out."""
 
+import pytest
+
 from countersign.api.types import GroupResource, Target
 from countersign.cache.workload_owners import create_workload_owner_resolver, find_owned_workloads
+from countersign.kube.api import ApiError
+from countersign.kube.errors import CannotDecideError
 from tests.cache._owner_chain import OwnershipGraph
 
 DEPLOYMENTS = GroupResource("apps", "deployments")
@@ -28,8 +32,39 @@ async def test_direct_and_indirect_dependants_are_found_without_reading_the_targ
     assert graph.reads == ["ConfigMap/between"]
 
 
-async def test_unreadable_kind_is_read_once():
+async def test_forbidden_kind_is_read_once():
     graph = OwnershipGraph(web1="ConfigMap/a", web2="ConfigMap/b", web3="Database/db")
     graph.secret.add("configmaps")
     assert await list_owned(graph) == ["web3"]
     assert graph.reads == ["ConfigMap/a"]
+
+
+async def test_nothing_is_decided_while_an_owner_in_between_times_out():
+    graph = OwnershipGraph(web1="ConfigMap/between", ConfigMap_between="Database/db")
+    graph.busy.add("configmaps")
+    with pytest.raises(CannotDecideError, match="an owner of web1 could not be read"):
+        await list_owned(graph)
+
+
+@pytest.mark.parametrize("status", [0, 429, 503])
+async def test_nothing_is_decided_while_discovery_fails(status):
+    graph = OwnershipGraph(web1="Database/db")
+    graph.api.failing["GET", "/apis/example.com/v1"] = ApiError(status, "busy")
+    with pytest.raises(CannotDecideError, match="an owner of web1 could not be read"):
+        await list_owned(graph)
+
+
+async def test_owner_of_a_kind_that_is_not_served_owns_nothing():
+    graph = OwnershipGraph(web1="Uninstalled/old", web2="Database/db")
+    assert await list_owned(graph) == ["web2"]
+
+
+async def test_timeout_does_not_hide_the_other_owners_of_its_kind():
+    graph = OwnershipGraph(web1="ConfigMap/a", web2="ConfigMap/b", ConfigMap_b="Database/db")
+    resolver = create_workload_owner_resolver(graph.api, graph.read)
+    graph.busy.add("configmaps")
+    first = await resolver.find_owners(graph.object("web1"))
+    graph.busy.clear()
+    second = await resolver.find_owners(graph.object("web2"))
+    assert first.unreadable == ("configmaps",)  # So the operator looks again within a minute.
+    assert [owner.uid for owner in second.owners] == ["ConfigMap/b", "Database/db"]

@@ -169,6 +169,7 @@ def _collect_webhook_messages() -> Iterator[str]:
     for cause in _select_sentences(
         list_arguments("deny_on_internal_error", 0, "message"),
         list_arguments("CannotDecideError", 0),
+        list_arguments("ForbiddenKindError", 0),
     ):
         yield denial.deny_on_internal_error(cause).message
     glass = replace(build_environment("payments"), glass=BreakGlass(since=NOW, by="alice", why="x"))

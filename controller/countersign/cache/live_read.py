@@ -10,8 +10,12 @@ over the cache's snapshot:
 
 The query may also ask for losses and unretained volumes, which targets.py reads.
 
-If one read fails, the whole live read fails (docs/reference/decision-rules.md, Live reads). The
-exception is the search for creators: if it cannot list a kind, they may count as unknown.
+If one read fails, the whole live read fails (docs/reference/decision-rules.md, Live reads). There
+are three exceptions:
+
+- If a kind cannot be listed in the search for creators, they may count as unknown.
+- If an owner of a PVC or a namespace cannot be read, the target counts as its owner.
+- If RBAC forbids reading an owner of a workload, the owners above it are not looked for.
 """
 
 import asyncio

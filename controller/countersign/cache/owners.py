@@ -8,6 +8,7 @@ https://kubernetes.io/docs/concepts/architecture/garbage-collection/
 import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from typing import Final
 
 from countersign.api.data_owners import DATA_OWNERS, EPHEMERAL_OWNER_KINDS
@@ -18,7 +19,7 @@ from countersign.api.names import (
     LABEL_PERSON,
 )
 from countersign.api.types import GroupResource, Losses, Target
-from countersign.kube.api import Api, ApiError
+from countersign.kube.api import Api, ApiError, NotFoundError
 from countersign.kube.document import (
     JsonObject,
     get_list,
@@ -29,7 +30,7 @@ from countersign.kube.document import (
     get_string_map,
     get_uid,
 )
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 
 # The maximum number of owners to follow from one object, so that nobody can overload the webhook
 # with a long chain.
@@ -58,6 +59,8 @@ class OwnerChain:
     """The owners that have no owner themselves, with their kinds."""
     unreadable: tuple[str, ...] = ()
     """Describes owners that could not be read."""
+    is_worth_retrying: bool = False
+    """Whether one of those may be readable later, as after a timeout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +70,7 @@ class _ResolvedOwner:
     document: JsonObject = field(default_factory=dict)
     """The owner's metadata, with its own owners."""
     unclear: str = ""
+    is_worth_retrying: bool = False
 
 
 class OwnerResolver:
@@ -78,7 +82,7 @@ class OwnerResolver:
     def __init__(self, api: Api, read: Callable[[Target], Awaitable[JsonObject | None]]) -> None:
         """`read` returns the live object, or None if it no longer exists.
 
-        It raises CannotDecideError.
+        It raises ForbiddenKindError, or another CannotDecideError.
         """
         self._api = api
         self._read = read
@@ -110,21 +114,22 @@ class OwnerResolver:
             and each.document
             and not get_list(each.document, "metadata", "ownerReferences")
         )
-        return OwnerChain(
-            owners, tops, tuple(each.unclear for each in found.values() if each.unclear)
-        )
+        unreadable = tuple(each.unclear for each in found.values() if each.unclear)
+        is_worth_retrying = any(each.is_worth_retrying for each in found.values())
+        return OwnerChain(owners, tops, unreadable, is_worth_retrying)
 
     async def _read_owner(self, reference: JsonObject, namespace: str) -> _ResolvedOwner:
         try:
             target = await self._resolve_owner_reference(reference, namespace)
         except ApiError as error:
-            return _ResolvedOwner(
-                unclear=f"{get_string(reference, 'kind')} of {get_string(reference, 'apiVersion')} ({error})"
-            )
+            kind = f"{get_string(reference, 'kind')} of {get_string(reference, 'apiVersion')}"
+            return _ResolvedOwner(unclear=f"{kind} ({error})", is_worth_retrying=error.is_transient)
         try:
             live = await self._read(target)
-        except CannotDecideError:
+        except ForbiddenKindError:
             return _ResolvedOwner(target, unclear=str(target.kind))
+        except CannotDecideError:
+            return _ResolvedOwner(target, unclear=str(target.kind), is_worth_retrying=True)
         return (
             _ResolvedOwner(target, trim_to_ownership_fields(live))
             if live is not None and get_uid(live) == target.uid
@@ -138,7 +143,7 @@ class OwnerResolver:
         """
         served_in, kind = get_string(reference, "apiVersion"), get_string(reference, "kind")
         if not _API_VERSION.fullmatch(served_in):
-            raise ApiError(0, "not an API version")
+            raise NotFoundError(HTTPStatus.NOT_FOUND, "not an API version")
         group, _, version = served_in.rpartition("/")
         if served_in not in self._served:
             self._served[served_in] = get_list(
@@ -158,7 +163,7 @@ class OwnerResolver:
                     within,
                     get_string(reference, "uid"),
                 )
-        raise ApiError(0, "not served")
+        raise NotFoundError(HTTPStatus.NOT_FOUND, "not served")
 
 
 def is_ephemeral_pvc(pvc: JsonObject) -> bool:

@@ -60,7 +60,7 @@ from countersign.kube.api import (
     parse_list_page,
 )
 from countersign.kube.document import JsonObject, get_name, get_namespace, get_string, get_uid
-from countersign.kube.errors import CannotDecideError, MalformedObjectError
+from countersign.kube.errors import CannotDecideError, ForbiddenKindError, MalformedObjectError
 
 _MAX_PARALLEL_READS: Final = 50  # The number of PersistentVolumes to read concurrently
 _APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
@@ -111,7 +111,7 @@ class ApiTargetReader:
             return None
         except ApiError as error:
             if error.status == _FORBIDDEN:
-                raise CannotDecideError(
+                raise ForbiddenKindError(
                     f"Countersign may not read {target.kind}. An administrator must grant it `get` on them, by a ClusterRole "
                     f'with the label {GROUP}/aggregate-to-webhook: "true" (it is aggregated into countersign-webhook-listed).'
                 ) from error
@@ -264,7 +264,7 @@ class ApiTargetReader:
     async def _list_owned_workloads(
         self, target: Target, timeout: float
     ) -> tuple[OwnedWorkload, ...]:
-        """Raises ApiError, MalformedObjectError."""
+        """Raises ApiError, MalformedObjectError, CannotDecideError."""
         within = f"/namespaces/{quote(target.namespace, safe='')}" if target.namespace else ""
         kinds = sorted(FOLLOWED_KINDS, key=str)
         listed = await asyncio.gather(

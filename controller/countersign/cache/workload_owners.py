@@ -19,7 +19,7 @@ from countersign.kube.document import (
     get_string,
     get_string_map,
 )
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 
 ReadTarget: TypeAlias = Callable[[Target], Awaitable[JsonObject | None]]
 
@@ -29,7 +29,7 @@ def create_workload_owner_resolver(
 ) -> OwnerResolver:
     """Create a resolver that reads few owners, since a cluster may have thousands of them.
 
-    It does not look above a protected kind, a kind in `stop_at`, or a kind that it failed to read.
+    It does not look above a protected kind, a kind in `stop_at`, or a kind that it may not read.
     """
     top_kinds = {*KINDS, *stop_at}
 
@@ -37,7 +37,7 @@ def create_workload_owner_resolver(
         if owner.kind not in top_kinds:
             try:
                 return await read(owner)
-            except CannotDecideError:
+            except ForbiddenKindError:
                 top_kinds.add(owner.kind)
         return {"metadata": {"uid": owner.uid}}
 
@@ -47,12 +47,17 @@ def create_workload_owner_resolver(
 async def find_owned_workloads(
     target: Target, workloads: Mapping[GroupResource, Sequence[JsonObject]], resolver: OwnerResolver
 ) -> tuple[OwnedWorkload, ...]:
+    """Raises CannotDecideError if a read fails that could have led up to the target."""
     found = []
     for kind, documents in workloads.items():
         for document in documents:
             chain = await resolver.find_owners(document)
             if any(owner.uid == target.uid for owner in chain.owners):
                 found.append(_parse_workload(kind, document))
+            elif chain.is_worth_retrying:
+                raise CannotDecideError(
+                    f"an owner of {get_name(document)} could not be read ({', '.join(chain.unreadable)})."
+                )
     return tuple(found)
 
 

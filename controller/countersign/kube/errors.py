@@ -12,6 +12,10 @@ class CannotDecideError(CountersignError):
     """
 
 
+class ForbiddenKindError(CannotDecideError):
+    """Countersign has no permission to read a kind. Unlike a timeout, this fails on a retry too."""
+
+
 class UnknownNamespaceError(CannotDecideError):
     """The snapshot lacks a namespace, so it is unknown which environments cover it."""
 
