@@ -111,6 +111,17 @@ def test_human_can_confirm_their_own_change_with_a_hardware_key():
     )
 
 
+def test_stored_confirmation_counts_only_if_it_was_created_before_the_request_expired():
+    def count(created):
+        signed = build_confirmation()
+        stored = replace(signed, meta=replace(signed.meta, created=created))
+        return compute_request_state(build_snapshot(stored)).tally.confirmation
+
+    assert count(BY_DAVE.expires_at)
+    assert not count(BY_DAVE.expires_at + MINUTE)
+    assert not count(None)
+
+
 def test_reviewers_can_still_approve_a_change_that_its_requester_could_confirm_alone():
     assert (
         compute_request_state(build_snapshot(build_approval(BY_DAVE, "bob"))).phase

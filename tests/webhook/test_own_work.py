@@ -224,6 +224,7 @@ def test_retention_annotation_on_the_volume_preserves_the_pvcs_creator(story, wr
 
 
 def test_denial_names_who_created_the_object_that_the_agent_did_not_create(story):
+    create_object(story, "deployments", "agents", within="preview", by=KIRO_USER)
     create_object(story, "deployments", "erins", within="preview", by=ERIN)
     for _ in range(2):
         assert (
