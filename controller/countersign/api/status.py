@@ -1,7 +1,7 @@
 """Typed access to the `status` object of our custom resources.
 
 Some facts are stored twice: as fields, and as a sentence (api/sentences.py). The plugins and
-operators of earlier commits know only the sentence (docs/reference/earlier-commits.md). So the
+operators of older versions know only the sentence (docs/reference/earlier-commits.md). So the
 fields can be absent, or stale, as during an upgrade. If they are absent, a reader parses the
 sentence. For the retention and the bypasses, it also does so if the fields disagree with it.
 """

@@ -390,7 +390,7 @@ class Losses:
         """Whether a count is higher than the approved one. Unknown volumes count as zero here."""
         if (self.volumes or 0) > (approved.volumes or 0):
             return True
-        # Only namespaces and Services have this count, and Services not in older change requests.
+        # Only namespaces and Services have this count. Older versions left it out for Services.
         if approved.load_balancers is None:
             return False
         return (self.load_balancers or 0) > approved.load_balancers

@@ -55,7 +55,11 @@ class LiveReadQuery:
     """
 
     def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
-        """Combines two queries. `namespace` is the other query's, and our `volumes_of` wins."""
+        """A query for what either of the two reads.
+
+        Two fields hold only one value: `namespace` is taken from `other`, and `volumes_of` from
+        `other` only if this query has none.
+        """
         return LiveReadQuery(
             requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
             namespace=other.namespace,

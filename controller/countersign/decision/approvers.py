@@ -32,7 +32,10 @@ class Approvers:
     environments: Environments
     """The environments whose quorum the request needs, sorted by name."""
     barred: frozenset[str]
-    """The casefolded usernames and Reviewer names of the sponsors and the requester."""
+    """The casefolded usernames of the sponsors and the requester.
+
+    If an AgentIdentity names a sponsor by their Reviewer, that name is among them.
+    """
 
     def verify(self, approval: Approval, now: datetime) -> tuple[Vote, bytes]:
         """Return the vote of a stored approval or rejection, and the public key that signed it.

@@ -80,7 +80,10 @@ def _can_confirm_with(
     snapshot: Snapshot,
     now: datetime,
 ) -> bool:
-    """That the key requires a touch was checked at its registration (config_validation.py)."""
+    """Whether the key is unexpired, usable in this cluster, and of a type that is accepted.
+
+    It is known to require a touch: config_validation.py checked that when it was registered.
+    """
     if key.not_after is not None and now >= key.not_after:
         return False
     public = try_parse_public_key(key.public_key)

@@ -180,7 +180,7 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
     if not remaining:
         return AllowVerdict(Reason.OWN_WORK, applicable)
 
-    # Rule 5: approvals
+    # Rule 5: approvals. Environments in Audit mode add nothing to the quorum.
     enforcing = _select_enforcing(remaining)
     current = _evaluate_current_round(facts, enforcing)
     if current and current.is_approved:

@@ -69,7 +69,7 @@ class DenialContext:
 
     who: Actor
     operation: str
-    """The admission request's operation, or "STOP" for a scale to zero."""
+    """The admission request's operation. For a scale to zero, `deny_pending_approval` sets "STOP"."""
     target: Target
     cluster: str
 

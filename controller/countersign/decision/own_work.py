@@ -101,7 +101,7 @@ class OwnWorkCheck:
         """Whether all that the deletion would take from the environment is the requester's own."""
         losses = self.losses
         # An object such as a custom resource that owns only Deployments is protected just because
-        # of them. `workloads` is empty for the kinds that are protected themselves.
+        # of them. `workloads` is empty for the kinds in `KINDS` (api/protected_kinds.py).
         if losses and losses.workloads and losses.volumes == 0:
             is_own = self._are_workloads_own(losses, environment)
         else:

@@ -230,7 +230,8 @@ def _find_rejection(
             continue
         if approval.counted or compute_rejection_digest(approval) == request.verified_rejection:
             return approval, invalid
-        # Do not bar the current requester here, so that a rejection holds whoever retries.
+        # Unlike `approvers`, these are found without the person or agent who is retrying now. So
+        # a rejection also holds if its reviewer is that person, or that agent's sponsor.
         rejecters = find_approvers(request, approvers.snapshot, approvers.environments)
         try:
             rejecters.verify(approval, now)

@@ -72,7 +72,7 @@ def build_record_of_undecided_write(
     who: dict[str, object] = {}
     if agent:
         who = {"kind": "Agent", "agents": list(agent.identities), "sponsors": list(agent.sponsors)}
-    # reader.py skips the lines that contain an empty `changeRequest`, without parsing them.
+    # When reader.py looks only for approvals, it skips this line by its empty `changeRequest`.
     return {**who, **_build_request_fields(request, now), "attempted": True, "changeRequest": ""}
 
 

@@ -168,7 +168,7 @@ async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool
     try:
         live = await admission.read_target(target, API_CALL_TIMEOUT)
     except CannotDecideError:
-        losses = facts.losses.get(target)  # Step 2 has counted them for such a kind.
+        losses = facts.losses.get(target)  # For such a kind, step 2 or 3 of review.py has counted.
         is_owner = losses is not None and bool(losses.pvcs or losses.workloads)
         if is_owner and target.kind not in KINDS:
             # The webhook may lack permission to read this kind. Assume that the object exists,

@@ -1,7 +1,7 @@
 """Takes one admission review from the request to the answer, in six steps:
 
-1. Identify the requester, and classify the request. A new Approval is verified and answered here
-   (approvals.py). A request that an agent rule denies, or that is not protected, ends here too.
+1. Classify the request. Three kinds of request are answered here: a new Approval (approvals.py),
+   one that an agent rule denies, and one that is not protected.
 2. Decide from the cache.
 3. Before an allow, decide again from a live read (invariant 6).
 4. Build the answer. If the change lacks approval, open its change request (denials.py). If the
@@ -9,9 +9,10 @@
 5. Let the history copy what an allowed write destroys. If it cannot, the write may still be denied.
 6. Record the decision in the decision log (invariant 11).
 
-The history is the store from which `undo` restores objects (features/undo/history). For an approved
-deletion whose data must be retained, step 3 waits until the history is ready for everything that
-goes with the target, and step 4 records the target. In step 5, the history skips these.
+The history is the store from which `undo` restores objects (features/undo/history). An approved
+deletion whose data must be retained reaches it before step 5, which then has nothing to copy:
+step 3 waits until the history is ready for everything that goes with the target, and step 4 records
+the target.
 
 An error that ends a step becomes a denial (invariant 1). Only a revocation is allowed if we cannot
 decide on it (invariant 8).
@@ -319,7 +320,8 @@ def _must_count_losses_first(evaluation: Evaluation) -> bool:
     """Whether a new change request's environments may depend on what is deleted with the target.
 
     For example, a Deployment that owns PVCs is also covered by environments that protect only data.
-    An allow needs no count in step 2, because the live read of step 3 counts.
+    An allow needs no count in step 2: step 3 counts, and can turn it into a denial. That is how an
+    unprotected object that owns a PVC is denied.
 
     A namespace's environments depend only on its labels, so its PVCs are counted later, when the
     change request is opened.
