@@ -173,9 +173,10 @@ def test_administrator_who_was_registered_as_an_agent_has_a_way_out(
     url = path("agentidentities", "oops")
     with cluster.protected(protect_from=protect_from):
         cluster.api.create(path("agentidentities"), everybody)
+        # The webhook denies her first. The policy follows once the operator has compiled it.
         waiting.until(
-            lambda: "Agents may not" in cluster.delete("alice", url, dry_run=True).message,
-            "Alice was to count as an agent",
+            lambda: "'countersign-agents'" in cluster.delete("alice", url, dry_run=True).message,
+            "the admission policy was to count Alice as an agent",
         )
         if protect_from == "People":
             assert "WAITING FOR HUMAN SIGNATURES" in alice.run(delete).text
