@@ -18,6 +18,7 @@ from tests.controlplane import chart, state, up, waiting
 from tests.controlplane.api import ApiResponse, Json, path
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.objects import (
+    CREATED_BY,
     MERGE,
     NOTED,
     PROTECTED,
@@ -113,7 +114,23 @@ class Cluster(RunningCluster):
                 )
             yield name
         finally:
-            self.remove(url)
+            self.remove_environment(name)
+
+    def remove_environment(self, name: str) -> None:
+        """Removes an environment. If no other protects from people, waits until people's new
+        namespaces get no creator annotation, which would alter the denials in the next test.
+        """
+        self.remove(path("protectedenvironments", name))
+        others = self.api.list(path("protectedenvironments"))
+        if any(each["spec"]["protectFrom"] != "Agents" for each in others):
+            return
+        probe = manifest("Namespace", unique_name("probe"))
+
+        def is_unannotated() -> bool:
+            created = self.api.create(path("namespaces"), probe, dryRun="All")
+            return CREATED_BY not in created["metadata"].get("annotations", {})
+
+        waiting.until(is_unannotated, f"the API server was to forget {name}")
 
     def inside(self, *environments: str) -> str:
         """Creates a namespace in environments that `protected` created."""

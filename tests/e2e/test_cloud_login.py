@@ -59,7 +59,7 @@ def home(cluster, tmp_path_factory):
         )
         yield name
     finally:
-        cluster.remove(path("protectedenvironments", name))
+        cluster.remove_environment(name)
         for kind in ("clusterrolebindings", "clusterroles"):
             cluster.api.request("DELETE", path(kind, "cloud-logins"))
 

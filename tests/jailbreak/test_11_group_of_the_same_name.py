@@ -46,7 +46,7 @@ def _protect_from_people(stage, name, group, url):
         "except": [exception],
     }
     stage.admin.create(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))
-    stage.afterwards(stage.cluster.remove, path("protectedenvironments", name))
+    stage.afterwards(stage.cluster.remove_environment, name)
     held = stage.comes_true(
         lambda: (
             not stage.cluster.api_as("alice").request("DELETE", url, params={"dryRun": "All"}).ok
