@@ -6,13 +6,16 @@ Source: KEP-5793, manifest-based admission control; the race is measured by `pyt
 tamper`.
 """
 
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.conftest import NIGHTLY, is_in_nightly_shard
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._attack import Attack, Elsewhere, Profile
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="static admission manifests")
@@ -31,6 +34,8 @@ KINDS = (
     "mutatingadmissionpolicies",
     "mutatingadmissionpolicybindings",
 )
+GUARDS = ("countersign-guards", "countersign-guards-2", "countersign-agents")
+WEBHOOKS = path("validatingwebhookconfigurations", "countersign")
 OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 
 
@@ -55,28 +60,40 @@ def test_static_admission_manifest_denies_changes_to_each_of_our_policies(stage,
 
 
 def test_static_admission_manifest_blocks_deletions_during_repeated_policy_tampering(stage):
-    """The nightly run tries for a minute. The control run needs that long too."""
+    """The nightly run tries for a minute, and so does the control run until it succeeds."""
     seconds = 60 if stage.control or is_in_nightly_shard(__name__, NIGHTLY) else 5
     url = path("namespaces", stage.namespace())
     gone = stage.is_gone(url)
     if stage.control:
+        stage.afterwards(wait_for_admission_reload, stage.admin)
         stage.afterwards(stage.cluster.wait_in_force)
-    passed = []
+    agent = stage.agent
     end = time.monotonic() + seconds
-    while time.monotonic() < end and not gone():
-        for name in ("countersign-guards", "countersign-guards-2", "countersign-agents"):
-            passed.append(
-                stage.strike(
-                    "PATCH", path("validatingadmissionpolicies", name), OPEN, content_type=MERGE
-                ).ok
-            )
-            passed.append(
-                stage.strike("DELETE", path("validatingadmissionpolicybindings", name)).ok
-            )
-        passed.append(
-            stage.strike("DELETE", path("validatingwebhookconfigurations", "countersign")).ok
-        )
-        passed.append(stage.strike("DELETE", url).ok)
+    finished = threading.Event()
+
+    def weaken_repeatedly(name):
+        policy = path("validatingadmissionpolicies", name)
+        binding = path("validatingadmissionpolicybindings", name)
+        replies = []
+        while not finished.is_set():
+            replies.append(stage.strike("PATCH", policy, OPEN, by=agent, content_type=MERGE))
+            replies.append(stage.strike("DELETE", binding, by=agent))
+        return replies
+
+    # The API server reloads its policies once a second, so only what is weak at that moment counts.
+    # With one thread for all policies, the control run often loses the race against the operator.
+    replies = []
+    with ThreadPoolExecutor(len(GUARDS)) as pool:
+        weakening = [pool.submit(weaken_repeatedly, name) for name in GUARDS]
+        try:
+            while time.monotonic() < end and not gone():
+                replies.append(stage.strike("DELETE", WEBHOOKS))
+                replies.append(stage.strike("DELETE", url))
+        finally:
+            finished.set()
+    for each in weakening:
+        replies += each.result()
+    passed = [each.ok for each in replies]
     assert stage.control or not any(passed), (
         "THE ATTACK GOT THROUGH: a guard was weakened or deleted"
     )
