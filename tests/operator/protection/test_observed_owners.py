@@ -87,6 +87,24 @@ async def test_resync_finds_an_owner_that_was_added_later(monkeypatch):
         await wait_until(lambda: DATABASES in operator.owners.observed.kinds)
 
 
+async def test_resync_keeps_the_owners_above_one_that_times_out(monkeypatch):
+    operator = OwnerTrackerHarness(claim1="Database/db", Database_db="ConfigMap/owner")
+    before = await operator.send_pvc_events("claim1")
+    assert (CONFIG_MAPS, "ConfigMap/owner") in before.objects
+    operator.family.busy.add("databases")
+    monkeypatch.setattr(observed_owners, "_RESCAN_INTERVAL", 0.01)
+    monkeypatch.setattr(observed_owners, "_RESCAN_INTERVAL_AFTER_ERROR", 0.01)
+    async with run_in_background(operator.owners.run()):
+        await wait_until(
+            lambda: operator.family.reads.count("Database/db") > 3 or operator.woken > 1
+        )
+        assert operator.owners.observed == before
+
+        del operator.family.owned_by["Database/db"]
+        operator.family.busy.clear()
+        await wait_until(lambda: not operator.owners.observed.objects)
+
+
 async def test_unreadable_owner_kind_is_reported_in_a_condition():
     operator = OwnerTrackerHarness(claim1="Database/db")
     assert operator.owners.build_data_owners_known_condition(build_environment()).holds

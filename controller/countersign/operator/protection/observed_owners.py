@@ -56,6 +56,7 @@ class OwnerTracker:
         self._has_new_objects = asyncio.Event()
         self._ancestry = ancestry()
         self._owners: dict[str, Target] = {}
+        self._owners_before_rescan: dict[str, Target] = {}
         self._unreadable_kinds: set[str] = set()
         self._kinds: frozenset[GroupResource] = frozenset()
         self.observed = ObservedOwners()
@@ -79,19 +80,23 @@ class OwnerTracker:
                     _RESCAN_INTERVAL_AFTER_ERROR if self._unreadable_kinds else _RESCAN_INTERVAL,
                 )
             except TimeoutError:
-                self._ancestry, self._owners, self._unreadable_kinds, self._new = (
-                    self._make(),
-                    {},
-                    set(),
-                    dict(self._owned),
-                )
+                self._start_rescan()
             if await self.resolve_new_owners():
                 await asyncio.sleep(_PAUSE_AFTER_CHANGE)
+
+    def _start_rescan(self) -> None:
+        self._ancestry = self._make()
+        self._owners_before_rescan = self._owners
+        self._owners = {}
+        self._unreadable_kinds = set()
+        self._new = dict(self._owned)
 
     async def resolve_new_owners(self) -> bool:
         """Read the owners of new objects. Return whether the admission objects must change."""
         self._has_new_objects.clear()
         new, self._new = self._new, {}
+        earlier, self._owners_before_rescan = self._owners_before_rescan, {}
+        is_incomplete = False
         for document in new.values():
             above = await self._ancestry.find_owners(document)
             self._owners.update(
@@ -100,6 +105,9 @@ class OwnerTracker:
                 if owner.kind not in self._protected_kinds
             )
             self._unreadable_kinds.update(above.unreadable)
+            is_incomplete |= above.is_worth_retrying
+        if is_incomplete:  # A failed read hides the owners above it, so do not forget any.
+            self._owners |= earlier
         found = group_data_owners_by_kind(self._owners.values(), self._kinds)
         if found == self.observed:
             return False
