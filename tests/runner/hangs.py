@@ -34,7 +34,8 @@ def pytest_timeout_set_timer(item, settings):
     item.stash[_SETTINGS] = settings
     if settings.method == "signal" and signal.getitimer(signal.ITIMER_REAL)[0]:
         signal.setitimer(signal.ITIMER_REAL, settings.timeout, settings.timeout)
-    last_resort = settings.timeout * (_ALARMS + 1)
+    # Between two alarms: faulthandler reads stacks without the GIL, and may crash on a running one.
+    last_resort = settings.timeout * (_ALARMS + 0.5)
     faulthandler.dump_traceback_later(last_resort, file=item.config.stash[_STDERR], exit=True)
     return result
 
