@@ -8,6 +8,7 @@ import argparse
 import hashlib
 import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -55,6 +56,7 @@ class Release:
             reruns.VARIABLE: str(self._file(name, "reruns")),
         }
         log = self._file(name, "log")
+        logs_before = self._list_cluster_logs()
         begun = time.monotonic()
         with self._progress.step(name) as step, log.open("wb") as output:
             step.note = f"see {os.path.relpath(log)}"
@@ -75,6 +77,7 @@ class Release:
         result = Result(source, make.returncode == 0, (time.monotonic() - begun) / 60)
         write_json(self._file(name, "json"), asdict(result))
         if not result.passed:
+            self._keep_cluster_logs(name, self._list_cluster_logs() - logs_before)
             self._progress.say(f"  {name} FAILED:\n{format_file_tail(log)}")
 
     def list_unfinished(self, names: Iterable[str]) -> list[str]:
@@ -108,6 +111,20 @@ class Release:
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         rows.insert(1, tuple("-" * width for width in widths))
         return "".join(f"| {' | '.join(map(str.ljust, row, widths))} |\n" for row in rows)
+
+    def _list_cluster_logs(self) -> set[tuple[Path, int]]:
+        """Returns each log that a suite has saved from its cluster, and when it was written."""
+        files = self._checkout.glob("build/logs-*/*.log")
+        return {(file, file.stat().st_mtime_ns) for file in files}
+
+    def _keep_cluster_logs(self, name: str, logs: Iterable[tuple[Path, int]]) -> None:
+        """Copies the logs of a failed suite's clusters, which the next suite would overwrite."""
+        kept = self._file(name, "failed")
+        shutil.rmtree(kept, ignore_errors=True)
+        for file, _ in logs:
+            folder = kept / file.parent.name
+            folder.mkdir(parents=True, exist_ok=True)
+            shutil.copy(file, folder)
 
     def _file(self, name: str, kind: str) -> Path:
         return self._folder / f"{name}.{kind}"

@@ -1,6 +1,7 @@
 """`make test-release`, on a small checkout with a Makefile of its own."""
 
 import io
+import os
 import subprocess
 
 import pytest
@@ -16,9 +17,13 @@ first:
 \techo first >>../ran
 \tprintf 'passed a\\nskipped b\\nskipped c\\n' >>$$OUTCOMES_FILE
 \techo 'a port was taken' >>$$RERUNS_FILE
+\tmkdir -p build/logs-kind build/logs-local
+\techo first | tee build/logs-kind/operator.log >build/logs-local/operator.log
 second:
 \techo second >>../ran
 \techo 'passed b' >>$$OUTCOMES_FILE
+\tmkdir -p build/logs-local
+\techo second >build/logs-local/operator.log
 \ttest -e ../repaired
 """
 TWO = {"first": ["first"], "second": ["second"]}
@@ -31,6 +36,7 @@ class Checkout:
         self.root.mkdir()
         (folder / "results").mkdir()
         (self.root / "Makefile").write_text(MAKEFILE)
+        (self.root / ".gitignore").write_text("build/\n")
         identity = ["-c", "user.name=a", "-c", "user.email=a@example.com"]
         for arguments in (["init"], ["add", "."], [*identity, "commit", "-m", "a"]):
             subprocess.run(["git", *arguments], cwd=self.root, capture_output=True, check=True)
@@ -73,6 +79,16 @@ def test_result_does_not_count_after_a_file_has_changed(checkout, name):
     assert first[1].startswith("passed at ")
     assert second[1] == "not run"
     assert checkout.run()[0] == ["first", "second"]
+
+
+def test_logs_of_a_failed_suites_clusters_outlive_the_next_suite(checkout):
+    checkout.run("first")
+    for file in checkout.root.glob("build/logs-*/*.log"):
+        os.utime(file, (0, 0))
+    checkout.run("second", "first")
+    results = checkout.folder / "results"
+    kept = {str(file.relative_to(results)): file.read_text() for file in results.glob("*/*/*")}
+    assert kept == {"second.failed/logs-local/operator.log": "second\n"}
 
 
 def test_tests_that_every_suite_skipped_or_deselected_are_found(checkout):
