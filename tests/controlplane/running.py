@@ -410,11 +410,13 @@ class RunningCluster:
     @contextlib.contextmanager
     def operator_paused(self) -> Iterator[None]:
         """After eight seconds, the operator may have lost its Lease and then exits: see
-        `revive_operator`.
+        `revive_operator` and `relaunch_operator`.
         """
         self._require_local_backend("pausing the operator")
-        operator = processes.read_pid_file(self.paths.run / "operator")
-        assert operator is not None, "no operator runs"
+        record = self.paths.run / "operator"
+        operator = processes.read_pid_file(record)
+        if operator is None or not processes.is_alive(record):
+            raise HarnessError("no operator runs, so none can be paused")
         os.kill(operator.pid, signal.SIGSTOP)
         try:
             yield
@@ -424,6 +426,10 @@ class RunningCluster:
     def revive_operator(self) -> None:
         """Restarts the operator if it has lost its Lease, as a kubelet would."""
         self._require_local_backend("reviving the operator").revive_operator()
+
+    def relaunch_operator(self) -> None:
+        """Starts the operator if it has exited. Unlike `revive_operator`, it waits for nothing."""
+        self._require_local_backend("relaunching the operator").launch("operator")
 
     def api_proxy(self) -> ApiProxy:
         """Returns a proxy in front of the API server that can be frozen. Use it as a context

@@ -2,13 +2,17 @@
 webhook configuration is deleted.
 """
 
+import time
 from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from countersign.operator.leader_election import RENEW_DEADLINE
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
+from tests.controlplane.errors import format_last_lines
+from tests.controlplane.localbackend import PROCESS_READY_WITHIN
 from tests.controlplane.objects import MERGE, manifest, mutating_policy, unique_name
 from tests.controlplane.sentinel import wait_for_admission_reload
 
@@ -63,9 +67,22 @@ def list_fallback_policies(cluster):
     return {name for name in cluster.guards() if "countersign-stand-in-" in name}
 
 
-@pytest.mark.local_only(reason="the operator's process is stopped for a moment")
-def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster):
+def wait_until_repaired(cluster):
     cluster.wait_in_force()
+    waiting.until(
+        lambda: not list_fallback_policies(cluster), "what stood in was to go", timeout=60
+    )
+    wait_for_admission_reload(cluster.api)
+
+
+@pytest.mark.local_only(reason="the operator's process is stopped for a moment")
+@pytest.mark.parametrize(
+    "loses_lease",
+    [False, pytest.param(True, marks=pytest.mark.nightly(reason="waits for the Lease's deadline"))],
+    ids=["same process", "new process"],
+)
+def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster, loses_lease):
+    wait_until_repaired(cluster)
     precious = cluster.namespace("precious")
     with ExitStack() as afterwards:
         afterwards.callback(cluster.revive_operator)
@@ -82,8 +99,19 @@ def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster
             waiting.until_allowed(
                 lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
             )
-        waiting.until_denied(
-            lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
+            if loses_lease:
+                time.sleep(RENEW_DEADLINE)
+
+        def is_denied():
+            # On a slow machine, even a short pause can cost the operator its Lease.
+            cluster.relaunch_operator()
+            return not cluster.delete_namespace("kiro", precious, dry_run=True).ok
+
+        waiting.until(
+            is_denied,
+            "a policy was to stand in",
+            timeout=PROCESS_READY_WITHIN,
+            explain=lambda: format_last_lines(cluster.log("operator")),
         )
         refused = cluster.delete_namespace("kiro", precious)
         assert "countersign-stand-in-agents-0" in refused.message
@@ -96,9 +124,7 @@ def test_fallback_policies_are_created_if_a_mutating_policy_keeps_breaking_the_w
     cluster,
 ):
     """This is the variant of attack 52 that leaves the webhook configuration's structure intact."""
-    waiting.until(
-        lambda: not list_fallback_policies(cluster), "what stood in was to go", timeout=60
-    )
+    wait_until_repaired(cluster)
     precious = cluster.namespace("precious")
     never = '[JSONPatch{op: "replace", path: "/webhooks/0/matchConditions/1/expression", value: "false"}]'
     spec = mutating_policy(
@@ -127,7 +153,5 @@ def test_fallback_policies_are_created_if_a_mutating_policy_keeps_breaking_the_w
 
 
 def test_fallback_policies_are_removed_once_the_operator_can_repair_the_webhook_config(cluster):
-    cluster.wait_in_force()
-    waiting.until(lambda: not list_fallback_policies(cluster), "what stood in was to go")
-    wait_for_admission_reload(cluster.api)
+    wait_until_repaired(cluster)
     cluster.delete_namespace("kiro", cluster.namespace("precious")).held()
