@@ -21,10 +21,14 @@ def until(
     details to the message.
     """
     deadline = time.monotonic() + timeout
-    while not condition():
+    while True:
+        # Only a check that begins after the deadline is the last: a check may itself be slow.
+        is_last_check = time.monotonic() > deadline
+        if condition():
+            return
         if give_up():
             raise WaitFailed(f"{what}: it ended\n{explain()}".rstrip())
-        if time.monotonic() > deadline:
+        if is_last_check:
             raise WaitFailed(f"{what}: not within {timeout:.0f} s\n{explain()}".rstrip())
         time.sleep(pause)
 
