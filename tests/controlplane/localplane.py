@@ -190,6 +190,9 @@ class LocalControlPlane:
             # In blocking mode, each audit event is in the file before the response is sent, so a
             # test never reads an outdated log.
             "audit-log-mode": "blocking",
+            # In megabytes. Tests read only the current file, and the API server would start a new
+            # one after 100, which a long suite fills twice.
+            "audit-log-maxsize": 100_000,
             # Extra flags from a test, such as {"emulated-version": "1.33"}. They apply at the next
             # start.
             **(json.loads(self.flags_file.read_text()) if self.flags_file.exists() else {}),

@@ -281,12 +281,15 @@ class RunningCluster:
         self._backend.collect_logs()
         return jsonlines.read(self.paths.decisions_log)
 
-    def audit(self) -> list[dict[str, Any]]:
-        """Returns the API server's audit events for completed requests."""
+    def audit(self, containing: str = "") -> list[dict[str, Any]]:
+        """Returns the API server's audit events for completed requests.
+
+        A long suite writes hundreds of megabytes, so name a text that the wanted events contain.
+        """
         self._backend.collect_logs()
         return [
             event
-            for event in jsonlines.read(self.paths.audit_log)
+            for event in jsonlines.read(self.paths.audit_log, containing)
             if event["stage"] == "ResponseComplete"
         ]
 

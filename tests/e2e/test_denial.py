@@ -178,7 +178,7 @@ def test_audit_log_records_the_agent_and_the_denial_reason(cluster):
     def is_in_audit_log():
         found[:] = [
             event
-            for event in cluster.audit()
+            for event in cluster.audit(namespace)
             if event["verb"] == "delete" and event.get("objectRef", {}).get("name") == namespace
         ]
         return bool(found)

@@ -145,7 +145,7 @@ def test_audit_log_names_agent_and_sponsor_for_deletions_and_exec(cluster):
     kiro, alice = "system:serviceaccount:agents:kiro", "alice@example.com"
 
     def are_all_events_logged():
-        logged[:] = cluster.audit()
+        logged[:] = cluster.audit(name)
         return all(
             {event["verb"] for event in list_audit_events(username)}
             >= {"create", "delete", "deletecollection"}

@@ -205,7 +205,8 @@ def test_every_granted_permission_is_used_or_justified(cluster, process):
 
 def _list_process_requests(cluster, process):
     username = f"system:serviceaccount:{NAMESPACE}:countersign-{process}"
-    asked = [event for event in cluster.audit() if event["user"].get("username") == username]
+    events = cluster.audit(username)
+    asked = [event for event in events if event["user"].get("username") == username]
     assert asked, "the audit log holds nothing of it: the audit policy leaves it out"
     return [
         event for event in asked if not event["userAgent"].startswith(("python-httpx", "kubectl"))
