@@ -7,8 +7,8 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from countersign.operator.leader_election import RENEW_DEADLINE
-from tests.controlplane import waiting
+from countersign.operator.leader_election import RENEW_DEADLINE, LeaseLostError
+from tests.controlplane import processes, waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.errors import format_last_lines
@@ -75,6 +75,14 @@ def wait_until_repaired(cluster):
     wait_for_admission_reload(cluster.api)
 
 
+def has_operator_exited(cluster):
+    return not processes.is_alive(cluster.paths.run / "operator")
+
+
+def count_lost_leases(cluster):
+    return cluster.log("operator").count(LeaseLostError.__name__)
+
+
 @pytest.mark.local_only(reason="the operator's process is stopped for a moment")
 @pytest.mark.parametrize(
     "loses_lease",
@@ -84,6 +92,14 @@ def wait_until_repaired(cluster):
 def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster, loses_lease):
     wait_until_repaired(cluster)
     precious = cluster.namespace("precious")
+    lost_before = count_lost_leases(cluster)
+
+    def is_denied():
+        return not cluster.delete_namespace("kiro", precious, dry_run=True).ok
+
+    def explain():
+        return format_last_lines(cluster.log("operator"))
+
     with ExitStack() as afterwards:
         afterwards.callback(cluster.revive_operator)
         # Pause the operator first. Otherwise any denied write would create the fallback policies
@@ -102,17 +118,26 @@ def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster
             if loses_lease:
                 time.sleep(RENEW_DEADLINE)
 
-        def is_denied():
+        if loses_lease:
+            waiting.until(
+                lambda: has_operator_exited(cluster), "the operator was to exit", explain=explain
+            )
+        else:
             # On a slow machine, even a short pause can cost the operator its Lease.
+            waiting.until(
+                lambda: is_denied() or has_operator_exited(cluster),
+                "a policy was to stand in",
+                explain=explain,
+            )
+        if has_operator_exited(cluster):
+            assert count_lost_leases(cluster) > lost_before, f"the operator crashed:\n{explain()}"
             cluster.relaunch_operator()
-            return not cluster.delete_namespace("kiro", precious, dry_run=True).ok
-
-        waiting.until(
-            is_denied,
-            "a policy was to stand in",
-            timeout=PROCESS_READY_WITHIN,
-            explain=lambda: format_last_lines(cluster.log("operator")),
-        )
+            waiting.until(
+                is_denied,
+                "the new operator was to create a fallback policy",
+                timeout=PROCESS_READY_WITHIN,
+                explain=explain,
+            )
         refused = cluster.delete_namespace("kiro", precious)
         assert "countersign-stand-in-agents-0" in refused.message
         assert not cluster.api.request("GET", CONFIGURATION).ok
