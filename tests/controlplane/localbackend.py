@@ -138,9 +138,7 @@ class LocalBackend:
             self.revive_operator()
 
     def revive_operator(self) -> None:
-        """Restarts the operator, as a kubelet would. Like any process with leader election, it
-        exits if it cannot renew its Lease for ten seconds.
-        """
+        """Waits until the operator renews its Lease again, and starts it if it has exited."""
         record = self._layout.run / "operator"
         with Api(kubeconfig.load(self._layout.kubeconfig)) as admin:
 
@@ -268,10 +266,12 @@ class LocalBackend:
             return
         logs = self._layout.logs
         environment = self.environment(process, self._state.ports[process]) | dict(env or {})
-        output = (
-            self._layout.decisions_log if process == "webhook" else logs / "operator-records.jsonl"
-        )
-        command = [sys.executable, "-m", "countersign", process]
+        if process == "webhook":
+            command = [sys.executable, "-m", "countersign", "webhook"]
+            output = self._layout.decisions_log
+        else:
+            command = [sys.executable, "-m", "tests.controlplane.restarting_operator"]
+            output = logs / "operator-records.jsonl"
         write_atomically(
             self._get_fingerprint_file(process), self._compute_fingerprint(process, environment)
         )

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Self
 from urllib.parse import urlsplit
 
+from countersign.operator.leader_election import LeaseLostError
 from tests.controlplane import (
     binaries,
     chart,
@@ -304,6 +305,10 @@ class RunningCluster:
         self._backend.collect_logs()
         return (self.paths.logs / f"{name}.log").read_text(errors="replace")
 
+    def count_lost_leases(self) -> int:
+        """Returns how often the operator has logged that it lost its Lease."""
+        return self.log("operator").count(f"{LeaseLostError.__name__}: ")
+
     def webhook_metrics(self) -> str:
         return self._backend.metrics("webhook")
 
@@ -412,9 +417,7 @@ class RunningCluster:
 
     @contextlib.contextmanager
     def operator_paused(self) -> Iterator[None]:
-        """After eight seconds, the operator may have lost its Lease and then exits: see
-        `revive_operator` and `relaunch_operator`.
-        """
+        """After eight seconds, the operator may have lost its Lease, and then restarts."""
         self._require_local_backend("pausing the operator")
         record = self.paths.run / "operator"
         operator = processes.read_pid_file(record)
@@ -427,7 +430,7 @@ class RunningCluster:
             os.kill(operator.pid, signal.SIGCONT)
 
     def revive_operator(self) -> None:
-        """Restarts the operator if it has lost its Lease, as a kubelet would."""
+        """Waits until the operator renews its Lease again, and starts it if it has exited."""
         self._require_local_backend("reviving the operator").revive_operator()
 
     def relaunch_operator(self) -> None:

@@ -56,6 +56,8 @@ def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_unins
 
         run_last_resort()
         if beside == "operator":
+            # People take longer to turn Countersign on again than the operator's Lease lasts.
+            waiting.until(lambda: own.count_lost_leases() > 0, "the operator was to lose its Lease")
             _life.run_helm_on_release(own, "alice", *upgrade).check_returncode()
             own.start_webhook()
             own.wait_in_force()
