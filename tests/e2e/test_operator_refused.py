@@ -2,12 +2,12 @@
 webhook configuration is deleted.
 """
 
-import time
+import os
+import signal
 from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from countersign.operator.leader_election import RENEW_DEADLINE, LeaseLostError
 from tests.controlplane import processes, waiting
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
@@ -75,24 +75,28 @@ def wait_until_repaired(cluster):
     wait_for_admission_reload(cluster.api)
 
 
-def has_operator_exited(cluster):
-    return not processes.is_alive(cluster.paths.run / "operator")
-
-
-def count_lost_leases(cluster):
-    return cluster.log("operator").count(LeaseLostError.__name__)
+@contextmanager
+def kill_operator(cluster):
+    """Kills the operator, so that it does not release its Lease. Starts a new one afterwards."""
+    record = cluster.paths.run / "operator"
+    os.kill(processes.read_pid_file(record).pid, signal.SIGKILL)
+    try:
+        waiting.until(lambda: not processes.is_alive(record), "the operator was to end")
+        yield
+    finally:
+        cluster.relaunch_operator()
 
 
 @pytest.mark.local_only(reason="the operator's process is stopped for a moment")
-@pytest.mark.parametrize(
-    "loses_lease",
-    [False, pytest.param(True, marks=pytest.mark.nightly(reason="waits for the Lease's deadline"))],
-    ids=["same process", "new process"],
-)
-def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster, loses_lease):
+@pytest.mark.parametrize("is_killed", [False, True], ids=["same process", "new process"])
+def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster, is_killed):
     wait_until_repaired(cluster)
     precious = cluster.namespace("precious")
-    lost_before = count_lost_leases(cluster)
+    lost_before = cluster.count_lost_leases()
+
+    def has_restarted():
+        # On a slow machine, even a short pause can cost the operator its Lease.
+        return is_killed or cluster.count_lost_leases() > lost_before
 
     def is_denied():
         return not cluster.delete_namespace("kiro", precious, dry_run=True).ok
@@ -102,9 +106,9 @@ def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster
 
     with ExitStack() as afterwards:
         afterwards.callback(cluster.revive_operator)
-        # Pause the operator first. Otherwise any denied write would create the fallback policies
+        # Stop the operator first. Otherwise any denied write would create the fallback policies
         # too early.
-        with cluster.operator_paused():
+        with kill_operator(cluster) if is_killed else cluster.operator_paused():
             for name in ("countersign-guards", "countersign-guards-2"):
                 cluster.api.delete(f"{BINDINGS}/{name}")
             silence = afterwards.enter_context(block_operator_writes(cluster))
@@ -115,29 +119,16 @@ def test_fallback_policies_deny_agents_while_operator_writes_are_blocked(cluster
             waiting.until_allowed(
                 lambda: cluster.delete_namespace("kiro", precious, dry_run=True), "the deletion"
             )
-            if loses_lease:
-                time.sleep(RENEW_DEADLINE)
 
-        if loses_lease:
-            waiting.until(
-                lambda: has_operator_exited(cluster), "the operator was to exit", explain=explain
-            )
-        else:
-            # On a slow machine, even a short pause can cost the operator its Lease.
-            waiting.until(
-                lambda: is_denied() or has_operator_exited(cluster),
-                "a policy was to stand in",
-                explain=explain,
-            )
-        if has_operator_exited(cluster):
-            assert count_lost_leases(cluster) > lost_before, f"the operator crashed:\n{explain()}"
-            cluster.relaunch_operator()
-            waiting.until(
-                is_denied,
-                "the new operator was to create a fallback policy",
-                timeout=PROCESS_READY_WITHIN,
-                explain=explain,
-            )
+        waiting.until(
+            lambda: is_denied() or has_restarted(), "a policy was to stand in", explain=explain
+        )
+        waiting.until(
+            is_denied,
+            "the restarted operator was to create a fallback policy",
+            timeout=PROCESS_READY_WITHIN,
+            explain=explain,
+        )
         refused = cluster.delete_namespace("kiro", precious)
         assert "countersign-stand-in-agents-0" in refused.message
         assert not cluster.api.request("GET", CONFIGURATION).ok
