@@ -13,11 +13,12 @@ from typing import Final, NamedTuple
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.fields import (
     VALUE_MAPS,
+    FieldState,
+    compare_field,
     compute_digest,
-    has_value_from_after_change,
-    revert_field,
     select_client_written_fields,
     with_new_value_from,
+    write_old_value,
 )
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
 
@@ -152,7 +153,7 @@ def _select_persisted_updates(
         # stored that update.
         for each in attempts:
             for field in get_list(each.body, "fields"):
-                revert_field(state, field, force=True)
+                write_old_value(state, field)
         later += attempts
         following = get_string(attempts[0].body, "before")
         generation = next(iter(get_list(attempts[0].body, "generation")), None)
@@ -188,9 +189,8 @@ def _score_update_against_next_version(
     if next_digest and get_string(attempted_update.body, "after") == next_digest:
         return 2
     fields = get_list(attempted_update.body, "fields")
-    return sum(has_value_from_after_change(next_version, each) for each in fields) / max(
-        len(fields), 1
-    )
+    states = [compare_field(next_version, each) for each in fields]
+    return states.count(FieldState.AS_LEFT) / max(len(states), 1)
 
 
 def _is_retry_of_update(later_update: RecordedChange, earlier_update: RecordedChange) -> bool:

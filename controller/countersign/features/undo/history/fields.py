@@ -1,12 +1,16 @@
 """Computes the fields that an update changed, and reverts them.
 
 A field is {"path": […], "old": VALUE, "became": DIGEST, "new": VALUE}. Without "old" the update
-added it, and without "became" it removed it. "new" is only for people to read. A step of a path is
-a key, or {"name": NAME, "at": INDEX} in a list of named items, such as containers.
+added it, and without "became" it removed it. "new" is left out if it is secret or long. A step of a
+path is a key, or {"name": NAME, "at": INDEX} in a list of named items, such as containers.
+
+The name was unique when the update was recorded. It may not be later: a container can mount one
+volume twice. Nothing then tells which item the path means, so the field is not reverted.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
+from enum import Enum, auto
 from typing import Any, Final
 
 from countersign.api.names import GROUP, LABEL_ACCOUNTS
@@ -24,6 +28,8 @@ LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configurati
 VALUE_MAPS: Final = ("data", "binaryData")
 """The maps that hold the values of a Secret or ConfigMap."""
 _ABSENT: Final = object()
+# What a path leads to if several items of a list have the name in one of its steps.
+_AMBIGUOUS: Final = object()
 # The API server omits these maps while they are empty.
 _OMIT_EMPTY_MAPS: Final = ("labels", "annotations", *VALUE_MAPS)
 # Argo CD removes these maps from an Application once they are empty.
@@ -36,6 +42,14 @@ _DROPPED_WHEN_EMPTY: Final = (
 # The maximum length of a field's new value in a history entry, in characters. A longer one could
 # leave no space for the old value.
 _MAX_NEW_VALUE_LENGTH: Final = 8192
+
+
+class FieldState(Enum):
+    """How a field compares with the value that an update gave it. Only AS_LEFT may be reverted."""
+
+    AS_LEFT = auto()
+    CHANGED_SINCE = auto()
+    CANNOT_TELL = auto()
 
 
 def is_countersign_metadata_key(key: str) -> bool:
@@ -55,6 +69,27 @@ def compute_digest(value: object) -> str:
     from hashlib import sha256  # noqa: PLC0415  # the kubectl plugin starts faster without this import
 
     return "" if value is _ABSENT else sha256(render_canonical_json(value).encode()).hexdigest()
+
+
+def matches_digest(stored_value: object, digest: str) -> bool:
+    """Whether a value from the API server is the one whose digest admission has recorded."""
+    if compute_digest(stored_value) == digest:
+        return True
+    return compute_digest(_replace_nulls(stored_value)) == digest
+
+
+def _replace_nulls(value: object) -> object:
+    """Put an empty list for each null.
+
+    Admission sees `rules: []` in an emptied Role, but the API server then returns `rules: null`.
+    """
+    if value is None:
+        return []
+    if isinstance(value, Mapping):
+        return {key: _replace_nulls(each) for key, each in value.items()}
+    if isinstance(value, list):
+        return [_replace_nulls(each) for each in value]
+    return value
 
 
 def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = False) -> list[Json]:
@@ -142,13 +177,24 @@ def _index_by_name(value: object) -> Json:
 
 
 def _get_at_path(tree: Any, path: Sequence[Any]) -> Any:
+    """The value at the path, or `_ABSENT`, or `_AMBIGUOUS`."""
     for step in path:
-        tree = (
-            get_mapping(tree).get(step, _ABSENT)
-            if isinstance(step, str)
-            else _index_by_name(tree).get(step["name"], _ABSENT)
-        )
+        if tree is _AMBIGUOUS:
+            break
+        if isinstance(step, str):
+            tree = get_mapping(tree).get(step, _ABSENT)
+        else:
+            tree = _get_item(tree, step["name"])
     return tree
+
+
+def _get_item(items: object, name: str) -> object:
+    if not isinstance(items, list):
+        return _ABSENT
+    matches = [each for each in items if get_string(each, "name") == name]
+    if len(matches) > 1:
+        return _AMBIGUOUS
+    return matches[0] if matches else _ABSENT
 
 
 def split_list_change_into_items(field_change: JsonObject) -> list[JsonObject]:
@@ -159,11 +205,16 @@ def split_list_change_into_items(field_change: JsonObject) -> list[JsonObject]:
     if "old" in field_change and "became" in field_change:
         return [field_change]
     entries = _index_by_name(field_change.get("old", field_change.get("new")))
-    return [
-        {"path": [*field_change["path"], {"name": name, "at": index}], "whole": True}
-        | ({"old": each} if "old" in field_change else {"became": compute_digest(each)})
-        for index, (name, each) in enumerate(entries.items())
-    ] or [field_change]
+    fields: list[JsonObject] = []
+    for index, (name, item) in enumerate(entries.items()):
+        path = [*field_change["path"], {"name": name, "at": index}]
+        if "old" in field_change:
+            fields.append({"path": path, "whole": True, "old": item})
+        else:
+            fields.append(
+                {"path": path, "whole": True, "became": compute_digest(item), "new": item}
+            )
+    return fields or [field_change]
 
 
 def is_item_renamed_and_not_revertible(
@@ -190,7 +241,11 @@ def is_item_renamed_and_not_revertible(
 
 
 def has_value_from_before_change(document: JsonObject, field_change: JsonObject) -> bool:
-    return bool(_get_at_path(document, field_change["path"]) == field_change.get("old", _ABSENT))
+    """Whether the field is known to have its old value."""
+    value = _get_at_path(document, field_change["path"])
+    if value is _AMBIGUOUS:
+        return False
+    return _replace_nulls(value) == _replace_nulls(field_change.get("old", _ABSENT))
 
 
 def rewind_old_value(field: JsonObject, earlier: JsonObject) -> JsonObject:
@@ -206,7 +261,7 @@ def rewind_old_value(field: JsonObject, earlier: JsonObject) -> JsonObject:
         old = _get_at_path(earlier.get("old", _ABSENT), path[len(earlier_path) :])
     else:
         holder = {"old": deepcopy(field["old"])} if "old" in field else {}
-        revert_field(holder, {**earlier, "path": ["old", *earlier_path[len(path) :]]}, force=True)
+        write_old_value(holder, {**earlier, "path": ["old", *earlier_path[len(path) :]]})
         old = holder.get("old", _ABSENT)
     if old is _ABSENT:
         return {"path": path}
@@ -218,57 +273,99 @@ def _name_step(step: Any) -> Any:
     return step if isinstance(step, str) else [step["name"]]
 
 
-def has_value_from_after_change(document: JsonObject, field_change: JsonObject) -> bool:
-    return compute_digest(_get_at_path(document, field_change["path"])) == get_string(
-        field_change, "became"
-    )
+def compare_field(document: JsonObject, field: JsonObject) -> FieldState:
+    value = _get_at_path(document, field["path"])
+    if value is _AMBIGUOUS:
+        return FieldState.CANNOT_TELL
+    if matches_digest(value, get_string(field, "became")) or _was_false_dropped(document, field):
+        return FieldState.AS_LEFT
+    # The recorded digest cannot match if the update wrote both nulls and empty lists.
+    if "new" in field and matches_digest(value, compute_digest(_replace_nulls(field["new"]))):
+        return FieldState.AS_LEFT
+    return FieldState.CHANGED_SINCE
 
 
-def with_new_value_from(document: JsonObject, field: JsonObject) -> Json:
+def with_new_value_from(document: JsonObject, field: JsonObject) -> JsonObject:
     """The field, as if the update had given it the value that it has in the document."""
-    kept = {key: value for key, value in field.items() if key not in ("became", "new")}
-    digest = compute_digest(_get_at_path(document, field["path"]))
-    return {**kept, "became": digest} if digest else kept
+    value = _get_at_path(document, field["path"])
+    if value is _AMBIGUOUS:
+        return field
+    changed = {key: each for key, each in field.items() if key not in ("became", "new")}
+    if value is not _ABSENT:
+        changed["became"] = compute_digest(value)
+    return changed
 
 
-def revert_field(document: Json, field: JsonObject, *, force: bool = False) -> bool:
-    """Give the field its old value, in place.
+def revert_field(document: Json, field: JsonObject) -> bool:
+    """Give the field its old value, in place, if it is as the update left it.
 
-    Return False if it no longer has the value that the update gave it, unless `force` is set.
+    Return False for a conflict. The document is then unchanged.
     """
-    is_unchanged = has_value_from_after_change(document, field) or _was_false_dropped(
-        document, field
-    )
-    if not (force or is_unchanged):
+    if compare_field(document, field) is not FieldState.AS_LEFT:
         return False
-    *above, last = field["path"]
-    if "old" in field and "became" not in field:
-        _restore_dropped_parents(document, field["path"])
-    around = _get_at_path(document, above[:-1]) if above and above[-1] in _OMIT_EMPTY_MAPS else None
-    parent = (
-        around.setdefault(above[-1], {})
-        if isinstance(around, dict)
-        else _get_at_path(document, above)
-    )
-    if isinstance(last, str) and isinstance(parent, dict):
-        if "old" in field:
-            parent[last] = deepcopy(field["old"])
-        else:
-            parent.pop(last, None)
-        if isinstance(around, dict) and not parent:
-            del around[above[-1]]
-        return True
-    holder = _get_at_path(document, above[:-1]) if field.get("whole") else None
-    if isinstance(holder, dict):
-        parent = holder.setdefault(above[-1], [])
-    if isinstance(last, str) or not isinstance(parent, list):
+    return write_old_value(document, field)
+
+
+def write_old_value(document: Json, field: JsonObject) -> bool:
+    """Give the field its old value, in place, whichever value it has now.
+
+    Return False if the path is ambiguous, or if what contained the field is gone.
+    """
+    if _get_at_path(document, field["path"]) is _AMBIGUOUS:
         return False
-    parent[:] = [each for each in parent if get_string(each, "name") != last["name"]]
-    if "old" in field:
-        parent.insert(last["at"], deepcopy(field["old"]))
-    if isinstance(holder, dict) and not parent:
-        del holder[above[-1]]
+    *parent_path, step = field["path"]
+    _restore_omitted_parent(document, field)
+    parent = _get_at_path(document, parent_path)
+
+    if isinstance(step, str) and isinstance(parent, dict):
+        _write_old_member(parent, step, field)
+    elif isinstance(step, Mapping) and isinstance(parent, list):
+        _write_old_item(parent, step, field)
+    else:
+        return False
+
+    if not parent and _is_parent_omitted_when_empty(field):
+        del _get_at_path(document, parent_path[:-1])[parent_path[-1]]
     return True
+
+
+def _write_old_member(members: Json, key: str, field: JsonObject) -> None:
+    if "old" in field:
+        members[key] = deepcopy(field["old"])
+    else:
+        members.pop(key, None)
+
+
+def _write_old_item(items: list[Any], step: JsonObject, field: JsonObject) -> None:
+    items[:] = [each for each in items if get_string(each, "name") != step["name"]]
+    if "old" in field:
+        items.insert(step["at"], deepcopy(field["old"]))
+
+
+def _is_parent_omitted_when_empty(field: JsonObject) -> bool:
+    """Whether the map or list that contains the field exists only while it has members."""
+    match field["path"]:
+        case [*_, str(parent), str()]:
+            return parent in _OMIT_EMPTY_MAPS
+        case [*_, str(), _]:
+            return "whole" in field
+        case _:
+            return False
+
+
+def _restore_omitted_parent(document: Json, field: JsonObject) -> None:
+    """Recreate the map or list that contained the field, if it is only gone for being empty.
+
+    Any other one stays away, since somebody may have removed it on purpose.
+    """
+    *parent_path, step = field["path"]
+    was_removed = "old" in field and "became" not in field
+    was_dropped = was_removed and parent_path in _DROPPED_WHEN_EMPTY
+    if not (was_dropped or _is_parent_omitted_when_empty(field)):
+        return
+    holder = _get_at_path(document, parent_path[:-1])
+    if isinstance(holder, dict) and holder.get(parent_path[-1]) is None:
+        holder[parent_path[-1]] = {} if isinstance(step, str) else []
 
 
 def _was_false_dropped(document: JsonObject, field: JsonObject) -> bool:
@@ -282,19 +379,6 @@ def _was_false_dropped(document: JsonObject, field: JsonObject) -> bool:
         and field.get("became") == compute_digest(value=False)
         and _get_at_path(document, field["path"]) is _ABSENT
     )
-
-
-def _restore_dropped_parents(document: Json, path: Sequence[Any]) -> None:
-    """Recreate the maps above a removed field, if a controller has dropped them for being empty.
-
-    Argo CD does that to `spec.syncPolicy`. Only the maps that `_DROPPED_WHEN_EMPTY` names return:
-    the history cannot tell whether somebody removed any other one on purpose.
-    """
-    parent = list(path[:-1])
-    if parent in _DROPPED_WHEN_EMPTY and isinstance(
-        holder := _get_at_path(document, parent[:-1]), dict
-    ):
-        holder.setdefault(parent[-1], {})
 
 
 def format_field_path(field: JsonObject) -> str:
