@@ -15,6 +15,7 @@ from typing import Final, NoReturn
 
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.program_name import get_program_name
+from countersign.cli.transient_errors import RETRY_PAUSES
 from countersign.kube.clock import SystemClock
 from countersign.kube.durations import parse_duration
 
@@ -169,8 +170,9 @@ def collect_kubectl_flags(options: argparse.Namespace) -> tuple[str, ...]:
     )
 
 
-def build_kubectl(options: argparse.Namespace) -> Kubectl:
-    return Kubectl(collect_kubectl_flags(options))
+def build_kubectl(options: argparse.Namespace, *, retry: bool = False) -> Kubectl:
+    """With `retry`, it repeats calls after transient errors. See `Kubectl` for what that requires."""
+    return Kubectl(collect_kubectl_flags(options), retry_pauses=RETRY_PAUSES if retry else ())
 
 
 def build_kubectl_per_context(options: argparse.Namespace) -> list[Kubectl]:

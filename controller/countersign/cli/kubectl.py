@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
@@ -18,6 +19,7 @@ from threading import Lock, Thread
 from typing import IO, TYPE_CHECKING, Any, Final, Protocol, cast
 
 from countersign.api.names import GROUP
+from countersign.cli.transient_errors import RETRY_SECONDS, find_transient_error
 from countersign.kube.document import JsonObject, get_list, get_string, parse_api_json
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_for_display
@@ -129,6 +131,10 @@ class Kubectl:
 
     `defaults` says whether the user's kuberc defaults apply. They could make a deletion wait for
     confirmation.
+
+    With `retry_pauses`, a call is repeated after a transient error, once for each pause. A write
+    may have been stored although it failed. So each write must be safe to repeat, and the caller
+    must expect AlreadyExists, Conflict or NotFound as a result of its own first attempt.
     """
 
     def __init__(
@@ -138,8 +144,13 @@ class Kubectl:
         defaults: bool = False,
         keyboard: bool = True,
         removed_variables: Collection[str] = (),
+        retry_pauses: Sequence[float] = (),
     ) -> None:
         self.flags = tuple(flags)
+        self._retry_pauses = retry_pauses
+        self._has_reached_server = False
+        # Errors that outlasted one call's retries. Hundreds of later calls must not each wait too.
+        self._lasting_errors: set[str] = set()
         self._removed_variables = removed_variables
         self._defaults = defaults
         self._keyboard = keyboard
@@ -199,7 +210,7 @@ class Kubectl:
         )
 
     def without_stdin(self) -> "Kubectl":
-        return Kubectl(self.flags, keyboard=False)
+        return Kubectl(self.flags, keyboard=False, retry_pauses=self._retry_pauses)
 
     def build_command_line(self, *arguments: str) -> list[str]:
         """The command line, for callers that start kubectl themselves.
@@ -223,24 +234,43 @@ class Kubectl:
         names an exec plugin, the others wait until the first call has authenticated and ended.
         """
         # `kubectl config` and `--client` commands do not contact the API server
-        if arguments[0] != "config" and "--client" not in arguments:
-            with self._first_call_lock:
-                if self._login_error:
-                    raise self._login_error
-                if not self._has_started and self._has_exec_plugin():
-                    self._has_started = True
-                    try:
-                        return self._run_kubectl_process(
-                            arguments, document, stream_output=stream_output
-                        )
-                    except KubectlError as error:
-                        if self._keyboard and "from server" not in error.answer:
-                            # Remember a failed login only for interactive calls. A non-interactive
-                            # call prompts nobody, so it can be retried and may work later.
-                            self._login_error = error
-                        raise
+        if arguments[0] == "config" or "--client" in arguments:
+            return self._run_kubectl_process(arguments, document, stream_output=stream_output)
+        with self._first_call_lock:
+            if self._login_error:
+                raise self._login_error
+            if not self._has_started and self._has_exec_plugin():
                 self._has_started = True
-        return self._run_kubectl_process(arguments, document, stream_output=stream_output)
+                try:
+                    return self._run_with_retries(arguments, document, stream_output=stream_output)
+                except KubectlError as error:
+                    if self._keyboard and "from server" not in error.answer:
+                        # Remember a failed login only for interactive calls. A non-interactive
+                        # call prompts nobody, so it can be retried and may work later.
+                        self._login_error = error
+                    raise
+            self._has_started = True
+        return self._run_with_retries(arguments, document, stream_output=stream_output)
+
+    def _run_with_retries(
+        self, arguments: Sequence[str], document: str, *, stream_output: bool
+    ) -> tuple[str, str]:
+        pauses = list(self._retry_pauses)
+        deadline = time.monotonic() + RETRY_SECONDS
+        while True:
+            try:
+                output = self._run_kubectl_process(arguments, document, stream_output=stream_output)
+            except KubectlError as error:
+                cause = find_transient_error(error.answer, was_reachable=self._has_reached_server)
+                if cause is None or cause in self._lasting_errors:
+                    raise
+                if not pauses or time.monotonic() > deadline:
+                    self._lasting_errors.add(cause)
+                    raise
+                time.sleep(pauses.pop(0))
+            else:
+                self._has_reached_server = True
+                return output
 
     def _has_exec_plugin(self) -> bool:
         """Whether any kubeconfig names an exec plugin, for any cluster.
