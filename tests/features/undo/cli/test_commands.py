@@ -21,7 +21,7 @@ COMMANDS = {
 @pytest.fixture
 def run(shop, monkeypatch, capsys):
     for module in (undo, changes, discard):
-        monkeypatch.setattr(module, "build_kubectl", lambda _: shop)
+        monkeypatch.setattr(module, "build_kubectl", lambda _, **__: shop)
         monkeypatch.setattr(module, "SystemClock", lambda: shop)
 
     def run_command(line):

@@ -122,7 +122,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         help="skip this object (repeatable)",
     )
     options = parser.parse_intermixed_args(arguments)
-    cluster, terminal, now = build_kubectl(options), Terminal(), SystemClock().now()
+    cluster, terminal, now = build_kubectl(options, retry=True), Terminal(), SystemClock().now()
     choice, wishes = (
         HistoryFilter(options.by, options.since, options.namespace, options.name),
         UndoOptions(*(getattr(options, each) for each in UndoOptions._fields)),
