@@ -12,7 +12,7 @@ from countersign.features.undo.history.entry import parse_history_entry
 from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, build_crd, manifest, unique_name
+from tests.controlplane.objects import DEFAULT, build_crd, manifest, pod, unique_name
 from tests.demo.person import ShellUser
 
 STORE = "countersign-history"
@@ -160,3 +160,16 @@ def test_label_of_an_earlier_plugin_never_blocks_a_persons_deletion(cluster):
     body = manifest("ConfigMap", "large", labels=labels, binaryData={"a": noise})
     cluster.api.create(path("configmaps", namespace=name), body)
     cluster.delete("alice", path("configmaps", "large", namespace=name)).passed()
+
+
+def test_each_connection_to_a_pod_is_recorded_without_its_arguments(cluster):
+    """The pod has no node, so the requests fail after admission."""
+    name = cluster.namespace("shop")
+    cluster.api.create(path("pods", namespace=name), pod("db"))
+    url = path("pods", "db", namespace=name)
+    subresources = ["attach", "exec", "portforward"]
+    for each in subresources:
+        cluster.api_as("rogue").request("POST", f"{url}/{each}", command="password", stdout="true")
+    waiting.until(lambda: len(list_history_entries(cluster, name)) >= 3, "they were to be recorded")
+    found = sorted((each.subresource, each.size) for each in list_history_entries(cluster, name))
+    assert found == [(each, 0) for each in subresources]

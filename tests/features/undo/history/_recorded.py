@@ -5,12 +5,15 @@ from copy import deepcopy
 from datetime import timedelta
 
 from countersign.cli.kubectl import KubectlError
+from countersign.decision.request import Operation, Request
 from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.live_objects import read_live_objects
 from countersign.features.undo.history.plan import plan_undo
 from countersign.http.admission_review import decode_admission_review
 from countersign.kube.document import parse_json, render_canonical_json
-from tests.support.objects import KIRO
+from tests.features.undo.volumes._retaining import reconcile_with_retention
+from tests.support.objects import KIRO, MINUTE, build_user_info
+from tests.support.operator import OperatorHarness
 from tests.support.replicas import WebhookScenario
 from tests.support.world import build_api_path
 
@@ -127,3 +130,29 @@ class HistoryHarness:
     def step(self, **wishes):
         [step] = self.steps(**wishes)
         return step
+
+
+def prune(kept, after=MINUTE):
+    """The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB."""
+    operator = OperatorHarness(kept.world)
+    reconcile_with_retention(operator, after=after)
+    operator.reconcile_once(operator.room)
+    kept.replica.clock.forward(timedelta(seconds=3))
+    return operator
+
+
+def build_write(kind, operation, old, new):
+    return Request(
+        uid="1",
+        operation=Operation(operation),
+        group=kind.group,
+        version="v1",
+        resource=kind.resource,
+        subresource="",
+        namespace="shop",
+        name="x",
+        user=build_user_info(KIRO),
+        object=new,
+        old_object=old,
+        dry_run=False,
+    )

@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import os
-from datetime import timedelta
 
 import pytest
 
@@ -13,10 +12,9 @@ from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.shares import measure_shares
 from countersign.http.admission_review import InvalidReviewError
 from countersign.kube.api import ApiError
-from tests.features.undo.history._recorded import STORE, HistoryHarness
-from tests.features.undo.volumes._retaining import DAY, reconcile_with_retention
-from tests.support.objects import KIRO, MINUTE, NOW
-from tests.support.operator import OperatorHarness
+from tests.features.undo.history._recorded import STORE, HistoryHarness, prune
+from tests.features.undo.volumes._retaining import DAY
+from tests.support.objects import KIRO, NOW
 from tests.support.world import build_api_path
 
 MIB = 2**20
@@ -31,15 +29,6 @@ def random_text(size):
 def get_denial(answer):
     assert not answer["allowed"]
     return answer["status"]["message"]
-
-
-def prune(kept, after=MINUTE):
-    """The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB."""
-    operator = OperatorHarness(kept.world)
-    reconcile_with_retention(operator, after=after)
-    operator.reconcile_once(operator.room)
-    kept.replica.clock.forward(timedelta(seconds=3))
-    return operator
 
 
 def set_metadata(kept, plural="configmaps", **metadata):

@@ -16,7 +16,6 @@ from countersign.api.types import (
     Protect,
     Selector,
 )
-from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.routing import is_left_to_decision, may_be_left_to_decision
@@ -27,7 +26,7 @@ from countersign.features.undo.history.webhook_configuration import (
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
 from countersign.policies.shards import split_identities_into_cel_shards
 from tests.agent_rules._escalating import STRENGTH
-from tests.features.undo.history._recorded import STORE
+from tests.features.undo.history._recorded import STORE, build_write
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_request
 from tests.support.admission import list_called_rule_webhooks, list_called_webhooks
 from tests.support.agent_rules import compile_admission_objects
@@ -69,23 +68,6 @@ def build_snapshot(environment, *, in_force=True):
         identities={each.meta.name: replace(each, in_force=in_force) for each in IDENTITIES},
         environments={environment.meta.name: replace(environment, in_force=True)},
         namespaces={"shop": Namespace(Meta("shop"), {}, {}, "")},
-    )
-
-
-def build_write(kind, operation, old, new):
-    return Request(
-        uid="1",
-        operation=Operation(operation),
-        group=kind.group,
-        version="v1",
-        resource=kind.resource,
-        subresource="",
-        namespace="shop",
-        name="x",
-        user=build_user_info(KIRO),
-        object=new,
-        old_object=old,
-        dry_run=False,
     )
 
 

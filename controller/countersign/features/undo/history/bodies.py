@@ -4,6 +4,7 @@ The body has what `undo` needs to revert a request, and to prove that the API se
 """
 
 from countersign.features.undo.history.entry import (
+    CONNECT,
     CREATE,
     DELETE,
     MAX_BODY_BYTES,
@@ -33,6 +34,8 @@ def build_history_entry_body(
     `before`, or the live object. These digests are in the body, since the digest of a Secret would
     help to guess its contents.
     """
+    if operation == CONNECT:
+        return {}
     if operation == DELETE:
         return {"object": old_object}
     if operation == CREATE:

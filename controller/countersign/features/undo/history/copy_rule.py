@@ -79,7 +79,7 @@ class CopyRule:
 
     def covers(self, request: Request, snapshot: Snapshot) -> bool:
         """Whether the rule holds for this requester and place. This needs neither object."""
-        if request.operation is Operation.CREATE:
+        if request.operation in (Operation.CREATE, Operation.CONNECT):
             return False
         if request.kind == SECRETS and not self._with_secrets:
             return False

@@ -50,7 +50,11 @@ def draft_entry(
     )
     if body is None:
         return None
-    if request.kind == SECRETS and not with_secrets:
+    is_connection = request.operation is Operation.CONNECT
+    if is_connection:
+        packed = b""
+        lost = ""
+    elif request.kind == SECRETS and not with_secrets:
         packed = b""
         lost = _SECRETS_OMITTED
     else:
@@ -83,6 +87,7 @@ def draft_entry(
         size=len(packed),
         sealed=bool(packed) and must_store_history_in_secret(place),
         lost=lost,
+        subresource=request.subresource if is_connection else "",
     )
     is_helms = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
     names = ",".join(each.meta.name for each in environments)

@@ -50,6 +50,8 @@ CONTROLLERS: Final = (
     "system:serviceaccount:kube-system:namespace-controller",
 )
 CREATE, UPDATE, DELETE = "CREATE", "UPDATE", "DELETE"
+CONNECT: Final = "CONNECT"
+"""An `exec`, `attach` or `port-forward`. Its entry has no body: arguments may hold passwords."""
 WHOLE_OBJECT: Final = "object"
 """The value of `HistoryEntry.destroys` for a deletion."""
 # the API server's size limit for a ConfigMap or Secret
@@ -110,6 +112,7 @@ class HistoryEntry(NamedTuple):
 
     `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
     `has_gap` means that a later update of this object by the same agent was evicted.
+    `subresource` says what a CONNECT opened, such as "exec". Earlier versions did not record it.
     """
 
     name: str
@@ -129,6 +132,7 @@ class HistoryEntry(NamedTuple):
     terminating: bool = False
     destroys: str = ""
     has_gap: bool = False
+    subresource: str = ""
 
     @property
     def author(self) -> str:
@@ -156,6 +160,7 @@ class HistoryEntry(NamedTuple):
             **({"terminating": True} if self.terminating else {}),
             **({"destroys": self.destroys} if self.destroys else {}),
             **({"gap": True} if self.has_gap else {}),
+            **({"subresource": self.subresource} if self.subresource else {}),
         }
 
     def metadata(self) -> Json:
@@ -200,6 +205,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             terminating=head.get("terminating") is True,
             destroys=intern(get_string(head, "destroys")),
             has_gap=head.get("gap") is True,
+            subresource=intern(get_string(head, "subresource")),
         )
     except (ValueError, KeyError, TypeError):
         return None

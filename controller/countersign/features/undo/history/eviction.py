@@ -1,6 +1,6 @@
 """Selects the history entries to evict when the store reaches its size limit.
 
-The store has three pools, each with its own limit. In a full pool, entries are evicted from the
+The store has several pools, each with its own limit. In a full pool, entries are evicted from the
 agent or the approved deletion that uses the most space. First copies take up space in their pool,
 but are never evicted (shares.py).
 """
@@ -9,10 +9,17 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Final
 
-from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.history.entry import CONNECT, DELETE, HistoryEntry
 
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
-_POOL_SHARES: Final[Mapping[str, float]] = {SIGNED: 0.25, DELETIONS: 0.25, UPDATES: 0.5}
+CONNECTIONS: Final = "connections"
+_POOL_SHARES: Final[Mapping[str, float]] = {
+    SIGNED: 1 / 4,
+    DELETIONS: 1 / 4,
+    UPDATES: 1 / 2,
+    # in addition to the store's size
+    CONNECTIONS: 1 / 20,
+}
 AGENT_SHARE: Final = 1 / 16
 """The part of the store that one agent's first copies may fill."""
 # the size in bytes of a history ConfigMap or Secret without its payload
@@ -37,7 +44,9 @@ def compute_entry_storage_cost(entry: HistoryEntry, history_max_bytes: int) -> i
 
 
 def choose_eviction_pool(entry: HistoryEntry, deletion_record_name: str) -> str:
-    return SIGNED if deletion_record_name else DELETIONS if entry.operation == DELETE else UPDATES
+    if deletion_record_name:
+        return SIGNED
+    return {DELETE: DELETIONS, CONNECT: CONNECTIONS}.get(entry.operation, UPDATES)
 
 
 def select_history_entries_to_evict(

@@ -18,6 +18,7 @@ from countersign.features.undo.history.approved_deletions import (
     parse_deletion_scope,
 )
 from countersign.features.undo.history.entry import (
+    CONNECT,
     DELETE,
     LABEL_NAMESPACE,
     REACH,
@@ -165,10 +166,16 @@ class HistoryPruneReconciler:
             self._evict_history_entry,
         )
         await self._publish_full_shares(list_full_shares(shares))
+        await self._erase_arguments()
         if len(pushed) + len(over) > _MAX_DELETIONS_PER_PASS:
             return now
         self._due = now + _PRUNE_INTERVAL * (1 + len(entries) // _ENTRIES_PER_INTERVAL)
         return None
+
+    async def _erase_arguments(self) -> None:
+        """Earlier versions stored the arguments of an `exec`, which may hold passwords."""
+        found = [each for each in self._entries.values() if each.operation == CONNECT and each.size]
+        await run_in_batches(found[:_MAX_DELETIONS_PER_PASS], self._erase_body)
 
     async def _publish_full_shares(self, full: frozenset[str]) -> None:
         if full == self._full_shares:
@@ -235,10 +242,13 @@ class HistoryPruneReconciler:
         if pool != SIGNED or entry.lost:
             await self._delete_entry(entry)
             return
+        await self._erase_body(entry._replace(lost="the history had no room for it"))
+
+    async def _erase_body(self, entry: HistoryEntry) -> None:
         if entry.sealed:
             with suppress(NotFoundError):
                 await self._api.delete(f"{self._root}/secrets/{entry.name}")
-        bare = entry._replace(size=0, sealed=False, lost="the history had no room for it")
+        bare = entry._replace(size=0, sealed=False)
         with suppress(NotFoundError):
             self.handle_config_map_event(
                 "MODIFIED",

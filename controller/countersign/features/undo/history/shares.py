@@ -22,7 +22,7 @@ SHARES: Final = "shares"
 """The name of the ConfigMap that lists the agents whose share is full."""
 _FULL_KEY: Final = f"{GROUP}/full-shares"
 
-# All first copies together fit into the smallest of the history's pools (eviction.py).
+# All first copies together fit into the pool of deletions (eviction.py).
 _ALL_AGENTS: Final = 1 / 4
 _CACHE_SECONDS: Final = 2.0
 _READ_TIMEOUT: Final = 0.5

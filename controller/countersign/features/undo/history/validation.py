@@ -8,7 +8,7 @@ only the shapes that the webhook writes.
 import re
 from typing import Any, Final
 
-from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
+from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.fields import is_countersign_metadata_key
 from countersign.kube.document import JsonObject, get_mapping
 
@@ -37,17 +37,20 @@ def is_valid_header(entry: HistoryEntry) -> bool:
         (f"(?:{_LABEL})?", place.namespace),
         (f"(?:{_LABEL})?", place.effective_namespace),
         (_OBJECT_NAME, place.name),
+        (f"(?:{_LABEL})?", entry.subresource),
     ]
     return (
         all(re.fullmatch(pattern, name) for pattern, name in names)
         and place.resource not in _VERBS_IN_PATHS
-        and entry.operation in (CREATE, UPDATE, DELETE)
+        and entry.operation in (CREATE, UPDATE, DELETE, CONNECT)
         and all(isinstance(owner, str) for owner in entry.owners)
         and len(entry.based_on) <= _MAX_VERSION_LENGTH
     )
 
 
 def is_valid_body(entry: HistoryEntry, body: JsonObject) -> bool:
+    if entry.operation == CONNECT:
+        return False  # Earlier versions stored the arguments, which must not be shown.
     if entry.operation == CREATE:
         return body.keys().isdisjoint({"object", "fields", "generation"})
     if entry.operation == DELETE:

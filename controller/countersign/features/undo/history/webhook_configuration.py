@@ -74,6 +74,8 @@ _EVICTIONS: Final = ResourceRule("", ["pods/eviction"], ["CREATE"])
 
 features/undo/history/follow_up.py denies them.
 """
+_PORT_FORWARDS: Final = ResourceRule("", ["pods/portforward"], ["CONNECT"])
+"""/rules gets every `exec` and `attach`, and records those that it allows (routing.py)."""
 _WRITES: Final = ("CREATE", "UPDATE")
 # Seconds. An agent's deletion is denied if its copy is late, so it gets longer than other writes.
 _DELETION_TIMEOUT: Final = 5
@@ -178,7 +180,7 @@ def build_history_webhooks(
             _build_history_webhook(
                 cluster_config,
                 f"writes-{index}",
-                [*plain, *scales, _EVICTIONS.render()],
+                [*plain, *scales, _EVICTIONS.render(), _PORT_FORWARDS.render()],
                 shard.match_except_controllers_cel,
             )
         )
