@@ -294,3 +294,48 @@ def test_older_plugin_is_stopped_before_it_replaces_what_is_too_large_to_copy(ke
     assert put_aside("small", 10)["allowed"]
     with pytest.raises(InvalidReviewError, match=r"too large to keep\. Retry"):
         put_aside("large", 2 * MIB)
+
+
+def set_spec(kept, plural, **spec):
+    old = kept.world.get(plural, "web", namespace="payments")
+    new = {**old, "spec": old["spec"] | spec}
+    answer = kept.show("UPDATE", plural, old, new)
+    if answer["allowed"]:
+        kept.world.put(build_api_path(plural, "web", namespace="payments"), new)
+    return answer
+
+
+def build_template(restarted="1", **container):
+    return {
+        "metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": restarted}},
+        "spec": {"containers": [{"name": "main", "image": "web:1", **container}]},
+    }
+
+
+@pytest.mark.parametrize("plural", ["deployments", "jobs", "things"])
+def test_padded_container_cannot_be_replaced(kept, plural):
+    kept.create("web", plural, spec={"template": build_template()})
+    padded = build_template(args=[random_text(1_100_000)])
+    assert set_spec(kept, plural, template=padded)["allowed"]
+    assert "too large" in get_denial(set_spec(kept, plural, template=build_template(name="other")))
+
+
+def test_first_copy_of_a_workload_survives_a_flood(kept):
+    template = build_template(args=[random_text(20_000)])
+    kept.create("web", "deployments", spec={"template": template})
+    set_spec(kept, "deployments", template=build_template())
+    flood(kept)
+    [step] = [each for each in kept.steps() if each.place.name == "web"]
+    assert step.wanted["spec"] == {"template": template}
+
+
+def test_agent_with_a_full_share_can_still_scale_restart_and_pause(kept):
+    spec = {"template": build_template(), "replicas": 1, "paused": False}
+    kept.create("web", "deployments", spec=spec)
+    kept.create(data={"a": random_text(70_000)})
+    kept.delete()
+    prune(kept)
+    for change in ({"replicas": 3}, {"paused": True}, {"template": build_template("2")}):
+        assert set_spec(kept, "deployments", **change)["allowed"]
+    new_image = build_template("2", image="web:2")
+    assert "share" in get_denial(set_spec(kept, "deployments", template=new_image))

@@ -8,18 +8,25 @@ from typing import Final
 
 from countersign.agent_rules.rule import build_cel_variables_for_request
 from countersign.api.protected_kinds import NAMESPACES, SECRETS
-from countersign.api.types import GroupResource, ProtectedEnvironment
+from countersign.api.types import ProtectedEnvironment
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.entry import WHOLE_OBJECT, ObjectLocation
-from countersign.features.undo.history.fields import VALUE_MAPS, compute_digest
+from countersign.features.undo.history.fields import compute_digest, diff_fields
 from countersign.features.undo.history.kinds import is_ephemeral_object
-from countersign.kube.document import get_mapping, get_string
+from countersign.kube.document import JsonObject, get_string
 from countersign.policies.data_deletion import GAINS_OWNER
 
-_KINDS_WITH_VALUES: Final = (SECRETS, GroupResource("", "configmaps"))
+_REPLICAS: Final = ["spec", "replicas"]
+_RESTARTED_AT: Final = [
+    "spec",
+    "template",
+    "metadata",
+    "annotations",
+    "kubectl.kubernetes.io/restartedAt",
+]
 _HELM_RELEASE_TYPE: Final = "helm.sh/release.v1"
-# 64 bits, so that an agent cannot find other keys with the same digest
+# 64 bits, so that an agent cannot find other paths with the same digest
 _DIGEST_LENGTH: Final = 16
 
 
@@ -40,20 +47,28 @@ def find_environments(place: ObjectLocation, snapshot: Snapshot) -> Sequence[Pro
 def identify_destroyed_part(request: Request) -> str:
     """Identify what a write destroys, or return "" if it destroys nothing.
 
-    For a deletion, the result is `WHOLE_OBJECT`. For an update of a Secret or ConfigMap, it is a
-    digest of the keys whose values the update changes or removes.
+    For a deletion, the result is `WHOLE_OBJECT`. For an update, it is a digest of the paths of the
+    values that it changes or removes.
     """
     if request.operation is Operation.DELETE:
         return WHOLE_OBJECT
-    if request.operation is not Operation.UPDATE or request.kind not in _KINDS_WITH_VALUES:
+    if request.operation is not Operation.UPDATE:
         return ""
-    keys = sorted(
-        f"{member}.{key}"
-        for member in VALUE_MAPS
-        for key, value in get_mapping(request.old_object, member).items()
-        if get_mapping(request.object, member).get(key) != value
-    )
-    return compute_digest(keys)[:_DIGEST_LENGTH] if keys else ""
+    fields = diff_fields(request.old_object or {}, request.object or {}, omit_new_values=True)
+    paths = sorted(_name_steps(field) for field in fields if _destroys_value(field))
+    return compute_digest(paths)[:_DIGEST_LENGTH] if paths else ""
+
+
+def _destroys_value(field: JsonObject) -> bool:
+    """Nobody needs a copy to scale back, or to switch something on or off again."""
+    if "old" not in field or isinstance(field["old"], bool):
+        return False
+    return field["path"][0] != "metadata" and field["path"] not in (_REPLICAS, _RESTARTED_AT)
+
+
+def _name_steps(field: JsonObject) -> list[str]:
+    """A list item's index is left out, since it differs between updates."""
+    return [step if isinstance(step, str) else step["name"] for step in field["path"]]
 
 
 def gains_owner(request: Request) -> bool:
