@@ -468,3 +468,12 @@ async def test_metadata_only_collections_request_partial_object_metadata(api, se
     listing, watching = (asked.headers["Accept"] for asked in server.asked)
     assert "as=PartialObjectMetadataList;" in listing
     assert "as=PartialObjectMetadata;" in watching
+
+
+async def test_whole_objects_are_fetched_if_one_listener_needs_them(api, server):
+    watches = Informer(api, JumpingClock(), stale_after=30)
+    for metadata in (True, False, True):
+        watches.add_listener("/api/v1/persistentvolumeclaims", lambda *_: None, metadata=metadata)
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: server.watching == 1)
+    assert {asked.headers["Accept"] for asked in server.asked} == {"application/json"}

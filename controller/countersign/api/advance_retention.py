@@ -46,9 +46,12 @@ class AdvanceRetention(NamedTuple):
     uid: str
     """The UID of the PVC."""
     namespace_uid: str = ""
-    namespace_labels: str = "{}"
-    claim_labels: str = "{}"
-    """The labels are canonical JSON, which needs less memory than a dict."""
+    namespace_copy: str = '{"labels":{}}'
+    claim_copy: str = '{"labels":{}}'
+    """The contents of the copies (features/undo/volumes/copies.py).
+
+    Earlier versions saved only `labels`. They read these from members of their own.
+    """
     creator: str = ""
     """The PVC's creator, if the PVC may be own work."""
     not_before: datetime | None = None
@@ -71,9 +74,12 @@ class AdvanceRetention(NamedTuple):
             "seconds": int(self.period.total_seconds()),
             "storageClass": self.storage_class,
             "namespaceUid": self.namespace_uid,
-            "namespaceLabels": parse_json(self.namespace_labels),
-            "claimLabels": parse_json(self.claim_labels),
         }
+        for subject, content in (("namespace", self.namespace_copy), ("claim", self.claim_copy)):
+            parts = parse_json(content)
+            always[f"{subject}Labels"] = parts.pop("labels")
+            if parts:
+                always[f"{subject}Copy"] = parts
         if self.creator:
             always["creator"] = self.creator
         times = {"notBefore": self.not_before, "ended": self.ended, "released": self.released}
@@ -95,7 +101,7 @@ def read_advance_retention(volume: JsonObject) -> AdvanceRetention | None:
         return None
     try:
         return _parse_annotation(parse_json(text))
-    except (ValueError, OverflowError):
+    except (ValueError, OverflowError, RecursionError):
         return None
 
 
@@ -104,7 +110,7 @@ def has_advance_label(volume: JsonObject) -> bool:
 
 
 def _parse_annotation(annotation: JsonObject) -> AdvanceRetention:
-    """Raises ValueError, OverflowError."""
+    """Raises ValueError, OverflowError, RecursionError."""
     always = get_mapping(annotation, "always")
     seconds = always.get("seconds")
     policy = get_string(annotation, "policy")
@@ -118,8 +124,8 @@ def _parse_annotation(annotation: JsonObject) -> AdvanceRetention:
         claim=get_string(annotation, "claim", "name"),
         uid=get_string(annotation, "claim", "uid"),
         namespace_uid=get_string(always, "namespaceUid"),
-        namespace_labels=render_canonical_json(get_string_map(always, "namespaceLabels")),
-        claim_labels=render_canonical_json(get_string_map(always, "claimLabels")),
+        namespace_copy=_read_copy(always, "namespace"),
+        claim_copy=_read_copy(always, "claim"),
         creator=get_string(always, "creator"),
         not_before=_parse_optional_time(always, "notBefore"),
         ended=_parse_optional_time(always, "ended"),
@@ -128,6 +134,11 @@ def _parse_annotation(annotation: JsonObject) -> AdvanceRetention:
     if retention.period > _MAX_PERIOD:
         raise ValueError("the period is longer than any duration in our resources")
     return retention
+
+
+def _read_copy(always: JsonObject, subject: str) -> str:
+    labels = get_string_map(always, f"{subject}Labels")
+    return render_canonical_json({**get_mapping(always, f"{subject}Copy"), "labels": labels})
 
 
 def _parse_optional_time(document: JsonObject, member: str) -> datetime | None:

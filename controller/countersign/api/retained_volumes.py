@@ -110,6 +110,7 @@ class Volume:
     storage_class: str = ""
     policy_manager: str = ""
     """The field manager that set the reclaim policy, if that is not Retain."""
+    phase_since: datetime | None = None
 
     @property
     def original_policy(self) -> str:
@@ -209,14 +210,20 @@ def parse_volume(document: JsonObject) -> Volume:
         )
         if marked and advance is None
         else None,
-        created=parse_time(created)
-        if (created := get_string(document, "metadata", "creationTimestamp"))
-        else None,
+        created=_read_time(document, "metadata", "creationTimestamp"),
         advance=advance,
         has_advance_label=has_advance_label(document),
         storage_class=get_string(spec, "storageClassName"),
         policy_manager=_find_policy_manager(document),
+        phase_since=_read_time(document, "status", "lastPhaseTransitionTime"),
     )
+
+
+def _read_time(document: JsonObject, *path: str) -> datetime | None:
+    text = get_string(document, *path)
+    if not text:
+        return None
+    return parse_time(text)
 
 
 def _find_policy_manager(volume: JsonObject) -> str:

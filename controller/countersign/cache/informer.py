@@ -62,7 +62,7 @@ class Informer:
 
         The list may have an older version of them.
         """
-        self._metadata_only: set[str] = set()
+        self._needed_whole: set[str] = set()
         self._last_contact: dict[str, float] = {}
         self._versions: dict[str, str] = {}
         self._tasks = asyncio.TaskGroup()
@@ -71,10 +71,10 @@ class Informer:
         """The current watch error of each collection, by API path."""
 
     def add_listener(self, path: str, listener: Listener, *, metadata: bool = False) -> None:
-        """With `metadata`, only the objects' metadata is fetched."""
+        """If all listeners of a path set `metadata`, only the objects' metadata is fetched."""
         self._listeners[path].append(listener)
-        if metadata:
-            self._metadata_only.add(path)
+        if not metadata:
+            self._needed_whole.add(path)
 
     @property
     def synced_paths(self) -> Collection[str]:
@@ -248,7 +248,7 @@ class Informer:
     def _build_accept_header(self, path: str, kind_suffix: str = "") -> str:
         return (
             f"application/json;as=PartialObjectMetadata{kind_suffix};g=meta.k8s.io;v=v1"
-            if path in self._metadata_only
+            if path not in self._needed_whole
             else "application/json"
         )
 

@@ -6,8 +6,8 @@ from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
 from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
+from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.inventory import LossReportReconciler
-from countersign.features.undo.volumes.labels import LabelCache
 from countersign.features.undo.volumes.reconciler import HistoryHooks, RetentionReconciler
 from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.store import RetentionStore
@@ -69,10 +69,11 @@ def add_undo_to_operator(
         pruner.erase_history_of_deleted_object,
         health.get_write_error,
     )
+    copies = CopyCache(context.clock, context.watches, context.woken.set)
     advance = AdvanceRetentionReconciler(
         context.clock,
         objects,
-        LabelCache(context.watches, context.woken.set),
+        copies,
         ReleasedVolumeRecorder(context.live, objects, pruner.fetch_namespace_history_entries),
         AdvanceRetentionReporter(context.statuses, context.metrics.set_released_volumes),
     )
@@ -84,6 +85,7 @@ def add_undo_to_operator(
         objects,
         history,
         advance=advance,
+        copies=copies,
     )
     return OperatorExtension(
         before_requests=(health,),

@@ -5,14 +5,22 @@ reconcilers, and read the retention records.
 from datetime import timedelta
 from typing import Any
 
+from countersign.kube.times import render_time
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import OperatorHarness
-from tests.support.replicas import WebhookScenario
+from tests.support.replicas import KIRO_USER, WebhookScenario
 from tests.support.world import InMemoryCluster, Json, build_api_path
 from tests.webhook._reviews import request_and_approve_deletion
 
 DAY = 24 * HOUR
 RETENTION_KEY = "kube-countersign.dev/kept"
+CLAIMS = "persistentvolumeclaims"
+RETAINED = ("Retain", True)
+FREED = ("Delete", False)
+OWN_WORK = {
+    "labels": {"kube-countersign.dev/agent": "kiro"},
+    "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
+}
 
 
 def create_bound_pvc(
@@ -70,7 +78,7 @@ def set_volume_phase(world: InMemoryCluster, volume: str, new_phase: str, uid: s
     """
 
     def write_phase(document: Json) -> None:
-        document["status"] = {"phase": new_phase}
+        document["status"] = {"phase": new_phase, "lastPhaseTransitionTime": render_time(world.now)}
         if uid:
             document["spec"]["claimRef"]["uid"] = uid
 
@@ -105,3 +113,36 @@ def delete_namespace_with_approval(
         set_volume_phase(story.world, volume, "Released")
     assert reconcile_with_retention(operator, after=MINUTE)["outcome"] == "Executed"
     return request
+
+
+def retain_always(story, **spec):
+    selector = {"matchLabels": {"tier": "production"}}
+    set_labels(story.world, "namespaces", "payments", tier="production")
+    story.add_environment("prod", retainVolumes="Always", namespaces={"selector": selector}, **spec)
+
+
+def set_labels(world, plural, name, namespace="", **labels):
+    def write(document):
+        document["metadata"].setdefault("labels", {}).update(labels)
+
+    world.update(plural, name, write, namespace=namespace)
+
+
+def settle(operator, after=timedelta()):
+    """Runs enough passes for every write to have had its consequences."""
+    reconcile_with_retention(operator, after=after)
+    reconcile_with_retention(operator)
+
+
+def delete_pvc(world, volume):
+    world.delete(CLAIMS, volume.removeprefix("pv-"), namespace="payments")
+    set_volume_phase(world, volume, "Released")
+
+
+def get_annotation(world, volume):
+    return world.get("persistentvolumes", volume)["metadata"]["annotations"][RETENTION_KEY]
+
+
+def get_only_record(world):
+    [record] = world.list_objects("configmaps", namespace="countersign")
+    return record

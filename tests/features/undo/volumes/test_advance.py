@@ -13,15 +13,24 @@ from countersign.api.status import read_losses_from_status
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.kube.api import ApiError
 from tests.features.undo.volumes._retaining import (
+    CLAIMS,
     DAY,
-    RETENTION_KEY,
+    FREED,
+    OWN_WORK,
+    RETAINED,
     annotate_retention_record,
     create_bound_pvc,
     delete_namespace_with_approval,
+    delete_pvc,
+    get_annotation,
+    get_only_record,
     get_retention_record,
     get_retention_state,
     reconcile_with_retention,
+    retain_always,
+    set_labels,
     set_volume_phase,
+    settle,
 )
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import OperatorHarness
@@ -29,55 +38,14 @@ from tests.support.replicas import KIRO_USER, get_change_request_name
 from tests.support.world import build_api_path
 from tests.webhook._reviews import request_and_approve_deletion
 
-CLAIMS = "persistentvolumeclaims"
-RETAINED = ("Retain", True)
-FREED = ("Delete", False)
-OWN_WORK = {
-    "labels": {"kube-countersign.dev/agent": "kiro"},
-    "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
-}
-
-
-def retain_always(story, **spec):
-    selector = {"matchLabels": {"tier": "production"}}
-    set_labels(story.world, "namespaces", "payments", tier="production")
-    story.add_environment("prod", retainVolumes="Always", namespaces={"selector": selector}, **spec)
-
-
-def set_labels(world, plural, name, namespace="", **labels):
-    def write(document):
-        document["metadata"].setdefault("labels", {}).update(labels)
-
-    world.update(plural, name, write, namespace=namespace)
-
 
 def set_spec(world, volume, **spec):
     world.update("persistentvolumes", volume, lambda each: each["spec"].update(spec))
 
 
-def settle(operator, after=timedelta()):
-    """Runs enough passes for every write to have had its consequences."""
-    reconcile_with_retention(operator, after=after)
-    reconcile_with_retention(operator)
-
-
-def delete_pvc(world, volume):
-    world.delete(CLAIMS, volume.removeprefix("pv-"), namespace="payments")
-    set_volume_phase(world, volume, "Released")
-
-
-def get_annotation(world, volume):
-    return world.get("persistentvolumes", volume)["metadata"]["annotations"][RETENTION_KEY]
-
-
 def list_record_kinds(world):
     records = world.list_objects("configmaps", namespace="countersign")
     return sorted(each["metadata"]["name"].partition("-")[0] for each in records)
-
-
-def get_only_record(world):
-    [record] = world.list_objects("configmaps", namespace="countersign")
-    return record
 
 
 def get_condition(world, environment, kind):

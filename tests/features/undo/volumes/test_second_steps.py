@@ -179,7 +179,7 @@ def test_volume_is_not_retained_if_no_agent_created_its_pvc_or_the_retention_per
     assert request_deletion(story, CLAIMS, "ledger").allowed == bool(marks)
 
 
-def test_only_the_newest_50_volumes_of_deleted_agent_created_pvcs_stay_retained(story, operator):
+def test_of_equally_long_lived_pvcs_only_the_newest_50_keep_their_disks(story, operator):
     story.update_spec("protectedenvironments", "default", ownWork="24h")
     volumes = []
     for number in range(52):
@@ -190,6 +190,23 @@ def test_only_the_newest_50_volumes_of_deleted_agent_created_pvcs_stay_retained(
     assert [get_retention_state(story.world, each)[0] for each in volumes] == ["Delete"] * 2 + [
         "Retain"
     ] * 50
+
+
+@pytest.mark.parametrize("deleted_after", [0, 25, 49])
+def test_limit_drops_the_disk_of_the_shortest_lived_pvc(story, operator, deleted_after):
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    database = create_bound_pvc(story.world, "database", **OWN_WORK_METADATA)
+    reconcile_with_retention(operator, after=HOUR)
+    volumes = [database]
+    for number in range(50):
+        volumes.append(create_bound_pvc(story.world, f"scratch-{number}", **OWN_WORK_METADATA))
+        reconcile_with_retention(operator, after=timedelta(seconds=1 + abs(number - 30)))
+        set_volume_phase(story.world, volumes[-1], "Released")
+        if number == deleted_after:
+            set_volume_phase(story.world, database, "Released")
+    reconcile_with_retention(operator)
+    dropped = [each for each in volumes if get_retention_state(story.world, each)[0] == "Delete"]
+    assert dropped == ["pv-scratch-30"]
 
 
 def test_own_work_waits_for_its_volume_also_beside_an_environment_in_audit_mode(story, operator):

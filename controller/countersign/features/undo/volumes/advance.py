@@ -25,12 +25,14 @@ from countersign.api.retained_volumes import RETAIN, RetentionRecord, Volume
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.volumes.advance_plan import (
+    differ_only_in_copies,
     plan_bound_volume,
     plan_released_volume,
     select_retaining_environments,
+    with_copies,
 )
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
-from countersign.features.undo.volumes.labels import LabelCache
+from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.resets import ResetTracker
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
@@ -53,13 +55,13 @@ class AdvanceRetentionReconciler:
         self,
         clock: Clock,
         store: RetentionStore,
-        labels: LabelCache,
+        copies: CopyCache,
         recorder: ReleasedVolumeRecorder,
         reporter: AdvanceRetentionReporter,
     ) -> None:
         self._clock = clock
         self._store = store
-        self._labels = labels
+        self._copies = copies
         self._recorder = recorder
         self._reporter = reporter
         self._resets = ResetTracker()
@@ -72,7 +74,7 @@ class AdvanceRetentionReconciler:
         retaining = [each for each in environments if each.retains_in_advance]
         unretained: list[tuple[Volume, list[ProtectedEnvironment]]] = []
         if retaining or any(each.advance for each in self._store.volumes.values()):
-            self._labels.check()
+            self._copies.check()
             writes, unretained = self._plan_writes(snapshot, EnvironmentIndex(retaining), now)
             await run_in_batches(writes[:_MAX_WRITES_PER_PASS], partial(self._try_write, now))
         self._resets.forget_old_attempts({volume.uid for volume, _ in unretained}, now)
@@ -100,8 +102,8 @@ class AdvanceRetentionReconciler:
             if not volume.has_bound_pvc:
                 others.append(self._plan_unbound(volume, period, listing, snapshot, now))
                 continue
-            namespace = self._labels.get_namespace(volume.namespace)
-            claim = self._labels.get_claim(volume.namespaced_pvc_name, volume.claim_uid)
+            namespace = self._copies.get_namespace(volume.namespace)
+            claim = self._copies.get_existing(volume.namespaced_pvc_name, volume.claim_uid)
             wanted = plan_bound_volume(volume, period, namespace, claim, now)
             if wanted is None:
                 continue
@@ -132,8 +134,12 @@ class AdvanceRetentionReconciler:
         """
         if volume.policy != RETAIN or (_is_due(wanted, now) and not records):
             return _Write(volume, partial(self._store.end_advance_retention, volume))
-        if wanted != volume.advance:
+        if wanted == volume.advance:
+            return None
+        if not differ_only_in_copies(wanted, volume.advance):
             return _Write(volume, partial(self._store.retain_in_advance, volume, wanted))
+        if self._copies.may_update(volume.uid):
+            return _Write(volume, partial(self._update_copies, volume, wanted))
         return None
 
     def _plan_unbound(
@@ -152,6 +158,9 @@ class AdvanceRetentionReconciler:
             return end  # Somebody has chosen to delete the disk, and its driver has begun.
         wanted = plan_released_volume(volume, volume.advance, period, now)
         if wanted != volume.advance:
+            namespace = self._copies.get_last_seen(f"/{wanted.namespace}", wanted.namespace_uid)
+            claim = self._copies.get_last_seen(volume.namespaced_pvc_name, wanted.uid)
+            wanted = with_copies(wanted, namespace, claim)
             return _Write(volume, partial(self._recorder.note_release, volume, wanted, records))
         if _is_due(wanted, now):
             if records:
@@ -166,6 +175,10 @@ class AdvanceRetentionReconciler:
     async def _retain(self, volume: Volume, retention: AdvanceRetention, now: datetime) -> None:
         await self._store.retain_in_advance(volume, retention)
         self._resets.count_attempt(volume, now)
+
+    async def _update_copies(self, volume: Volume, retention: AdvanceRetention) -> None:
+        await self._store.retain_in_advance(volume, retention)
+        self._copies.count_update(volume.uid)
 
     async def _try_write(self, now: datetime, write: _Write) -> None:
         """One volume's failure must not keep the others from being retained."""

@@ -15,20 +15,11 @@ may also change or delete its environment.
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import NamedTuple
 
 from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.types import ProtectedEnvironment
-
-
-class SavedMetadata(NamedTuple):
-    """What `undo` needs to recreate a namespace or a PVC."""
-
-    uid: str
-    labels: str
-    """Canonical JSON."""
-    is_ephemeral: bool = False
+from countersign.features.undo.volumes.copies import Copy
 
 
 def select_retaining_environments(
@@ -48,8 +39,8 @@ def select_retaining_environments(
 def plan_bound_volume(
     volume: Volume,
     period: timedelta,
-    namespace: SavedMetadata | None,
-    claim: SavedMetadata | None,
+    namespace: Copy | None,
+    claim: Copy | None,
     now: datetime,
 ) -> AdvanceRetention | None:
     """The annotation that a bound volume must have; None if it is not retained in advance.
@@ -68,12 +59,7 @@ def plan_bound_volume(
         # Somebody has set the policy since we saved it, so theirs is the one to restore.
         retention = retention._replace(policy=volume.policy)
     retention = _follow_claim(retention, volume)._replace(released=None)
-    if namespace:
-        retention = retention._replace(
-            namespace_uid=namespace.uid, namespace_labels=namespace.labels
-        )
-    if claim:
-        retention = retention._replace(claim_labels=claim.labels)
+    retention = with_copies(retention, namespace, claim)
     if not period:
         return retention._replace(ended=retention.ended or now)
     if period < retention.period:
@@ -95,6 +81,24 @@ def plan_released_volume(
     if not is_same_claim:
         retention = _follow_claim(retention, volume)
     return retention._replace(released=now, period=max(period, retention.period))
+
+
+def with_copies(
+    retention: AdvanceRetention, namespace: Copy | None, claim: Copy | None
+) -> AdvanceRetention:
+    if namespace:
+        retention = retention._replace(
+            namespace_uid=namespace.uid, namespace_copy=namespace.content
+        )
+    if claim:
+        retention = retention._replace(claim_copy=claim.content)
+    return retention
+
+
+def differ_only_in_copies(wanted: AdvanceRetention, stored: AdvanceRetention | None) -> bool:
+    return stored is not None and wanted == stored._replace(
+        namespace_copy=wanted.namespace_copy, claim_copy=wanted.claim_copy
+    )
 
 
 def _begin_retention(volume: Volume, period: timedelta) -> AdvanceRetention:

@@ -6,7 +6,7 @@ volume from the moment that it is bound (docs/reference/change-history.md, Retai
 
 from collections import defaultdict
 from collections.abc import Callable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.names import OWN_WORK_PREFIX, PERSON_PREFIX
@@ -19,6 +19,8 @@ from countersign.api.retained_volumes import (
 from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_own_work_period, get_own_work_retention
+from countersign.features.undo.volumes.copies import copy_claim
+from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Clock
 from countersign.kube.document import get_list, get_string
@@ -33,10 +35,13 @@ _TIMEOUT_SECONDS: Final = 5.0
 
 
 class OwnWorkRetainer:
-    def __init__(self, clock: Clock, live: LiveReader, objects: RetentionStore) -> None:
+    def __init__(
+        self, clock: Clock, live: LiveReader, objects: RetentionStore, copies: CopyCache
+    ) -> None:
         self._clock = clock
         self._live = live
         self._objects = objects
+        self._copies = copies
         # volumes already found not to need retention; each is skipped until it changes
         self._not_own_work: set[Volume] = set()
 
@@ -80,7 +85,7 @@ class OwnWorkRetainer:
                     volume.created + free + span,
                     [each.meta.name for each in covering],
                 )
-        await self._release_oldest_volumes_over_limit()
+        await self._release_volumes_over_limit()
 
     def _may_need_retaining(self, volume: Volume) -> bool:
         if volume.advance is None or volume.policy != RETAIN:
@@ -117,13 +122,19 @@ class OwnWorkRetainer:
             "owners": [
                 get_string(each, "uid") for each in get_list(claim, "metadata", "ownerReferences")
             ],
+            "omitted": [],
         }
-        await self._objects.write_deletion_record(name, contents, [claim], environments)
+        copies = [copy_claim(claim)]
+        if namespace := self._copies.get_namespace(volume.namespace):
+            copies.append(namespace)
+        await self._objects.write_deletion_record(name, contents, copies, environments)
         await self._objects.retain_volume(
             self._objects.volumes.get(volume.name, volume), name, retain_until, creator
         )
 
-    async def _release_oldest_volumes_over_limit(self) -> None:
+    async def _release_volumes_over_limit(self) -> None:
+        """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""
+        now = self._clock.now()
         released: defaultdict[str, list[tuple[RetentionRecord, Volume, str]]] = defaultdict(list)
         for volume in self._objects.volumes.values():
             record = (
@@ -141,9 +152,15 @@ class OwnWorkRetainer:
                 )
         for released_volume in released.values():
             for record, volume, policy in sorted(
-                released_volume, key=lambda each: each[0].approved
+                released_volume,
+                key=lambda each: (_measure_lifetime(each[1], now), each[0].approved),
             )[:-_MAX_DISKS_PER_CREATOR]:
                 await self._objects.patch_volume(
                     volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version
                 )
                 await self._objects.delete_deletion_record(record)
+
+
+def _measure_lifetime(released: Volume, now: datetime) -> timedelta:
+    """How long a volume was in use. Kubernetes sets both times, also while no operator runs."""
+    return (released.phase_since or now) - (released.created or now)

@@ -26,6 +26,9 @@ from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_retention_period, has_cascading_deletions
 from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
+from countersign.features.undo.volumes.copies import copy_claim
+from countersign.features.undo.volumes.copy_cache import CopyCache
+from countersign.features.undo.volumes.copy_updates import CopyUpdateReconciler
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.release import IN_FLIGHT, VolumeReleaseReconciler
@@ -39,7 +42,7 @@ from countersign.features.undo.volumes.status import (
 )
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import Json, get_mapping, get_uid
+from countersign.kube.document import Json, get_list, get_mapping, get_uid
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time
 from countersign.operator.status import StatusWriter
@@ -73,6 +76,7 @@ class RetentionReconciler:
         history: HistoryHooks,
         *,
         advance: AdvanceRetentionReconciler,
+        copies: CopyCache,
     ) -> None:
         self._api = api
         self._clock = clock
@@ -83,7 +87,8 @@ class RetentionReconciler:
         # By change request: the PVCs that would be deleted with its target, and when they were
         # read.
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
-        self._own_work = OwnWorkRetainer(clock, live, objects)
+        self._own_work = OwnWorkRetainer(clock, live, objects, copies)
+        self._copy_updates = CopyUpdateReconciler(objects, copies)
         self._release = VolumeReleaseReconciler(api, clock, live, statuses, objects, history.erase)
 
     async def plan_data_retention(
@@ -320,7 +325,7 @@ class RetentionReconciler:
             {each.claim_uid for each in affected_volumes},
         )
         claims = [
-            claim
+            copy_claim(claim)
             for namespace in sorted({each.namespace for each in affected_volumes})
             async for part in self._api.list_pages(
                 f"/api/v1/namespaces/{namespace}/{PVCS.resource}", timeout=_TIMEOUT_SECONDS
@@ -346,6 +351,7 @@ class RetentionReconciler:
                     | {each.name: build_retention_record_entry(each) for each in affected_volumes}
                 ).values()
             ),
+            "omitted": get_list(deletion_record and deletion_record.details, "omitted"),
             # Only older versions of the kubectl plugin show this field.
             "notCopied": [
                 "everything but claims: a newer kubectl countersign brings the rest back"
@@ -405,6 +411,7 @@ class RetentionReconciler:
                 await self._advance.reconcile(snapshot)
             finally:
                 await self._release.reconcile(snapshot)
+        await self._copy_updates.reconcile()
 
 
 def _render_listed_volume(volume: ListedVolume) -> Json:

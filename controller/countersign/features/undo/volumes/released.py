@@ -21,6 +21,7 @@ from countersign.api.retained_volumes import (
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.volumes.copies import Copy, select_content
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.document import (
     Json,
@@ -124,9 +125,13 @@ class ReleasedVolumeRecorder:
         """
         if retention.released is None or retention.deadline is None:
             return
-        labels = parse_json(retention.namespace_labels)
+        # Others may write the annotation, so its copies pass the same filter as a live object.
+        saved = parse_json(retention.namespace_copy)
+        content = select_content(saved, is_claim=False)
+        namespace = Copy("", retention.namespace, retention.namespace_uid, content)
+        labels = {**saved["labels"], "kubernetes.io/metadata.name": retention.namespace}
         covering = snapshot.covering.find_for_namespace(retention.namespace, labels)
-        contents = {
+        contents: Json = {
             "target": {
                 "group": "",
                 "resource": "persistentvolumeclaims",
@@ -134,7 +139,6 @@ class ReleasedVolumeRecorder:
                 "name": retention.claim,
                 "uid": retention.uid,
             },
-            "namespace": {"uid": retention.namespace_uid, "labels": labels},
             "requester": "unknown",
             "signers": [],
             "approved": render_time(retention.released),
@@ -149,6 +153,8 @@ class ReleasedVolumeRecorder:
                 }
             ],
         }
+        if "omitted" in parse_json(retention.claim_copy):
+            contents["omitted"] = []
         claim = _build_claim(await self._store.fetch_volume(volume), retention)
         for record in records:
             if record.is_for_released_volume or record.is_for_deletion_by_creator:
@@ -156,7 +162,7 @@ class ReleasedVolumeRecorder:
         await self._store.write_deletion_record(
             RELEASED_PREFIX + retention.uid,
             contents,
-            [claim],
+            [claim, namespace],
             [each.meta.name for each in covering],
         )
 
@@ -174,21 +180,17 @@ class ReleasedVolumeRecorder:
         return any(volume and volume.policy == RETAIN for volume in volumes)
 
 
-def _build_claim(volume: JsonObject, retention: AdvanceRetention) -> Json:
-    """A PVC that Kubernetes binds to this volume, with the name and labels of the deleted one."""
+def _build_claim(volume: JsonObject, retention: AdvanceRetention) -> Copy:
+    """The deleted PVC, for this volume. The volume supplies the fields that were not saved."""
     spec = get_mapping(volume, "spec")
-    metadata = {
-        "name": retention.claim,
-        "namespace": retention.namespace,
-        "labels": parse_json(retention.claim_labels),
+    saved = parse_json(retention.claim_copy)
+    saved["spec"] = {
+        **{member: spec[member] for member in _FIELDS_SHARED_WITH_PVC if member in spec},
+        "resources": {"requests": {"storage": get_string(spec, "capacity", "storage")}},
+        # An empty class must be written too, or Kubernetes would add the default class.
+        "storageClassName": get_string(spec, "storageClassName"),
+        **get_mapping(saved, "spec"),
+        "volumeName": get_string(volume, "metadata", "name"),
     }
-    return {
-        "metadata": metadata,
-        "spec": {
-            **{member: spec[member] for member in _FIELDS_SHARED_WITH_PVC if member in spec},
-            "resources": {"requests": {"storage": get_string(spec, "capacity", "storage")}},
-            # An empty class must be written too, or Kubernetes would add the default class.
-            "storageClassName": get_string(spec, "storageClassName"),
-            "volumeName": get_string(volume, "metadata", "name"),
-        },
-    }
+    content = select_content(saved, is_claim=True)
+    return Copy(retention.namespace, retention.claim, retention.uid, content)

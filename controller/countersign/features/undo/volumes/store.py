@@ -7,8 +7,10 @@ import asyncio
 import base64
 import gzip
 import logging
+import zlib
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
+from http import HTTPStatus
 from typing import Final, TypeVar
 
 from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention
@@ -33,21 +35,18 @@ from countersign.api.retained_volumes import (
 from countersign.api.types import Target
 from countersign.cache.informer import parse_resource_version
 from countersign.cache.views import Watches
-from countersign.features.undo.history.entry import ObjectLocation, compress_body
-from countersign.features.undo.history.fields import LAST_APPLIED_ANNOTATION
+from countersign.features.undo.history.entry import compress_body
 from countersign.features.undo.history.inventory import (
     InventoryItem,
     parse_inventory,
     render_inventory,
 )
-from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import build_restore_manifest
-from countersign.kube.api import Api, ConflictError, NotFoundError
+from countersign.features.undo.volumes.copies import Copy, add_copies, drop_labels_and_annotations
+from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import (
     Json,
     JsonObject,
     get_name,
-    get_namespace,
     get_string,
     parse_json,
     render_canonical_json,
@@ -157,7 +156,18 @@ class RetentionStore:
         """
         metadata = _build_metadata(LABEL_VALUE, retention.serialize())
         spec = {"persistentVolumeReclaimPolicy": RETAIN}
-        await self._send_patch(volume, spec, metadata, volume.version)
+        try:
+            await self._send_patch(volume, spec, metadata, volume.version)
+        except ApiError as error:
+            if error.status != HTTPStatus.UNPROCESSABLE_ENTITY:
+                raise
+            # The volume's other annotations may leave too little space. The disk matters more.
+            smaller = retention._replace(
+                namespace_copy=drop_labels_and_annotations(retention.namespace_copy),
+                claim_copy=drop_labels_and_annotations(retention.claim_copy),
+            )
+            metadata = _build_metadata(LABEL_VALUE, smaller.serialize())
+            await self._send_patch(volume, spec, metadata, volume.version)
 
     async def end_advance_retention(self, volume: Volume) -> None:
         """Restores the volume's reclaim policy.
@@ -233,35 +243,21 @@ class RetentionStore:
         self,
         name: str,
         contents: Json,
-        pvcs: Iterable[JsonObject],
+        copies: Iterable[Copy],
         environments: Iterable[str],
         inventory: Sequence[InventoryItem] = (),
     ) -> None:
         """Creates or updates a deletion record.
 
-        Manifests that it already has are preserved, since their objects may no longer exist. `pvcs`
-        are the PVCs as stored; `undo` recreates them to restore the volumes. Without an
-        `inventory`, the record keeps its current one.
+        Manifests that it already has are preserved, since their objects may no longer exist.
+        Without an `inventory`, the record keeps its current one.
 
         Raises ApiError.
         """
-        before = (
-            get_string(await self._api.get(f"{self._path}/{name}"), "binaryData", OBJECTS_KEY)
-            if name in self.records
-            else ""
-        )
-        manifests = [
-            *(parse_json(gzip.decompress(base64.b64decode(before))) if before else ()),
-            *map(_build_pvc_manifest, pvcs),
-        ]
-        copies = compress_body(
-            list(
-                {
-                    (get_string(each, "kind"), *_build_pvc_location(each)): each
-                    for each in manifests
-                }.values()
-            )
-        )
+        manifests = []
+        if name in self.records:
+            manifests = _unpack_manifests(await self._api.get(f"{self._path}/{name}"))
+        contents, manifests = add_copies(contents, manifests, copies)
         annotations = {ANNOTATION_ENVIRONMENTS: ",".join(environments)}
         body = {
             "apiVersion": "v1",
@@ -276,7 +272,7 @@ class RetentionStore:
                 "record": render_canonical_json(contents),
                 **({INVENTORY_KEY: render_inventory(inventory)} if inventory else {}),
             },
-            "binaryData": {OBJECTS_KEY: base64.b64encode(copies).decode("ascii")},
+            "binaryData": _pack_manifests(manifests),
         }
         try:
             answer = await self._api.create(self._path, body)
@@ -286,6 +282,33 @@ class RetentionStore:
                 {**body, "metadata": {"annotations": {**annotations, ANNOTATION_UNUSED: None}}},
             )
         self._handle_deletion_record_event("MODIFIED", answer)
+
+    async def update_copies(self, record: RetentionRecord, copies: Iterable[Copy]) -> None:
+        """Replaces the copies that the record has, if they differ. Raises ApiError."""
+        path = f"{self._path}/{record.name}"
+        live = await self._api.get(path)
+        try:
+            old_details = parse_json(get_string(live, "data", "record"))
+            old_manifests = _unpack_manifests(live)
+        except (ValueError, OSError, EOFError, zlib.error):
+            _log.warning("the record %s is damaged, so its copies stay as they are", record.name)
+            return
+        # A record may list the volume of a temporary or replaced PVC, of which it has no copy.
+        volumes = {_get_volume_name(each) for each in old_manifests}
+        newer = [
+            each
+            for each in copies
+            if not each.namespace or _get_volume_name(parse_json(each.content)) in volumes
+        ]
+        details, manifests = add_copies(old_details, old_manifests, newer)
+        if details == old_details and manifests == old_manifests:
+            return
+        patch = {
+            "metadata": {"resourceVersion": get_string(live, "metadata", "resourceVersion")},
+            "data": {"record": render_canonical_json(details)},
+            "binaryData": _pack_manifests(manifests),
+        }
+        self._handle_deletion_record_event("MODIFIED", await self._api.patch(path, patch))
 
     async def annotate_record_with_time(
         self, deletion_record: RetentionRecord, annotation: str, at: datetime
@@ -334,18 +357,19 @@ def _build_metadata(label: str | None, annotation: str | None) -> Json:
     return {"labels": {LABEL_KEPT: label}, "annotations": {ANNOTATION_KEPT: annotation}}
 
 
-def _build_pvc_location(claim: JsonObject) -> ObjectLocation:
-    return ObjectLocation("", "v1", CLAIMS, get_namespace(claim), get_name(claim))
+def _get_volume_name(claim: JsonObject) -> str:
+    return get_string(claim, "spec", "volumeName")
 
 
-def _build_pvc_manifest(claim: JsonObject) -> Json:
-    made = build_restore_manifest(
-        _build_pvc_location(claim), {**claim, "apiVersion": "v1", "kind": "PersistentVolumeClaim"}
-    )
-    # Drop the last-applied annotation: an older plugin's `kubectl create` would write the whole PVC
-    # into it.
-    made["metadata"].get("annotations", {}).pop(LAST_APPLIED_ANNOTATION, None)
-    return made
+def _pack_manifests(manifests: Sequence[Json]) -> Json:
+    return {OBJECTS_KEY: base64.b64encode(compress_body(manifests)).decode("ascii")}
+
+
+def _unpack_manifests(record: JsonObject) -> list[Json]:
+    packed = get_string(record, "binaryData", OBJECTS_KEY)
+    if not packed:
+        return []
+    return list(parse_json(gzip.decompress(base64.b64decode(packed))))
 
 
 async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[None]]) -> None:
