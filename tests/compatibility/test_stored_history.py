@@ -7,10 +7,12 @@ import re
 
 import pytest
 
-from countersign.features.undo.cli.history_reader import LABEL_FINISHED, HistoryFilter, HistoryStore
-from countersign.features.undo.cli.retained_records import list_deletion_records
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.read.history import LABEL_FINISHED, HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.records import list_deletion_records
+from countersign.features.undo.cli.select.deletions import load_changes
 from countersign.features.undo.history.manifests import build_restore_manifest
-from countersign.features.undo.history.plan import UndoAction, plan_undo
 from tests.compatibility._stored import SAMPLED, STORED
 from tests.compatibility.results import ROOT, run_script
 from tests.features.undo.cli._retained import FakeRetentionCluster
@@ -43,12 +45,12 @@ def load_stored_cluster(commit, monkeypatch):
 def test_deletion_recorded_by_a_released_version_is_fully_restored(commit, monkeypatch):
     cluster = load_stored_cluster(commit, monkeypatch)
     [record] = list_deletion_records(cluster)
-    changes = record.load_changes(HistoryStore(cluster))
+    changes = load_changes(HistoryStore(cluster), record)
     steps = plan_undo(changes, {each.entry.place: {} for each in changes})
-    assert {(each.action, each.left) for each in steps} == {(UndoAction.RESTORE, "")}
+    assert {(each.action, *each.obstacles) for each in steps} == {(UndoAction.RESTORE,)}
     made = {each.place.name: build_restore_manifest(each.place, each.wanted) for each in steps}
     assert made[record.display_name]["kind"] == "Namespace"
-    assert made["data"]["spec"]["volumeName"] == record.details["volumes"][0]["name"]
+    assert made["data"]["spec"]["volumeName"] == record.volumes[0].name
     assert made["api"]["spec"]["replicas"] == 0
     if commit == "b34ebe07":  # This is the first version that records these objects.
         assert (made["db"]["data"], made["settings"]["data"]) == (

@@ -14,9 +14,9 @@ from itertools import count
 
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
-from countersign.features.undo.cli.run import UndoOptions
-from countersign.features.undo.cli.undo import undo_changes
+from countersign.features.undo.cli.context import UndoOptions
+from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.run import undo_changes
 from countersign.kube.clock import SystemClock
 from tests.controlplane import waiting
 from tests.controlplane.api import path

@@ -148,11 +148,9 @@ request for the pod would neither show nor retain them.
 _DEADLINES: Final = {each.key: each for each in DELETION_TRIGGERS if each.is_deadline}
 
 
-def is_time_to_live_key(key: str) -> bool:
-    """Whether a cleaner reads from this label or annotation when to delete the object."""
-    return key in _DEADLINES
-
-
 def sets_time_to_live(key: str, value: str) -> bool:
-    """The same, but false for a value that protects the object, such as `janitor/ttl: forever`."""
-    return is_time_to_live_key(key) and value not in _DEADLINES[key].spares
+    """Whether this label or annotation tells a cleaner when to delete the object.
+
+    False for a value that protects it, such as `janitor/ttl: forever`.
+    """
+    return key in _DEADLINES and value not in _DEADLINES[key].spares

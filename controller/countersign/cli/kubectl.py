@@ -446,7 +446,7 @@ def run_concurrently(*calls: Callable[[], Any]) -> list[Any]:
     """
     from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  # imported lazily, since most commands make only one call
 
-    with ThreadPoolExecutor(min(len(calls), _MAX_PARALLEL_CALLS)) as pool:
+    with ThreadPoolExecutor(_MAX_PARALLEL_CALLS) as pool:
         return [future.result() for future in [pool.submit(call) for call in calls]]
 
 

@@ -139,5 +139,13 @@ def get_namespaced_name(document: JsonObject | None) -> str:
     return f"{get_namespace(document)}/{get_name(document)}"
 
 
+def get_owner_uids(document: JsonObject | None) -> set[str]:
+    return {get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")}
+
+
+def is_terminating(document: JsonObject | None) -> bool:
+    return bool(get_string(document, "metadata", "deletionTimestamp"))
+
+
 def reject_nan_and_infinity(name: str) -> Any:
     raise ValueError(f"{name} is not JSON")

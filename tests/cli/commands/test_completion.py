@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from countersign.__main__ import complete, main
-from countersign.features.undo.cli.retained_records import DeletionRecord
+from tests.features.undo.cli._retained import build_record
 from tests.support.fake_kubectl import install_kubectl_script
 
 NAMES = ("delete-namespace-payments-3f9a1c2e", "delete-namespace-billing-7b01d4aa")
@@ -71,15 +71,7 @@ def test_every_suggested_command_completes_its_flags(capsys):
 
 
 def test_completion_offers_the_names_of_restorable_objects(monkeypatch, capsys):
-    kept = [
-        DeletionRecord(
-            "delete-namespace-payments-1",
-            "",
-            {},
-            {"target": {"resource": "namespaces", "name": "payments"}},
-            "",
-        )
-    ]
+    kept = [build_record(target={"resource": "namespaces", "name": "payments"})]
     monkeypatch.setattr(
         "countersign.features.undo.cli.completion.list_deletion_records", lambda _: kept
     )

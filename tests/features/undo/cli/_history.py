@@ -13,12 +13,12 @@ from urllib.parse import parse_qs, unquote
 from countersign.api.names import API_VERSION
 from countersign.api.retained_volumes import INVENTORY_KEY
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli import journal
+from countersign.features.undo.cli.apply import journal
 from countersign.features.undo.cli.changes import show_changes
+from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.discard import discard_retained_data
-from countersign.features.undo.cli.history_reader import HistoryFilter
-from countersign.features.undo.cli.run import UndoOptions
-from countersign.features.undo.cli.undo import undo_changes
+from countersign.features.undo.cli.read.history import HistoryFilter
+from countersign.features.undo.cli.run import undo_changes
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation, compress_body
 from countersign.features.undo.history.inventory import build_inventory_item, render_inventory
@@ -42,6 +42,8 @@ _APIS = {
     **dict.fromkeys(("Deployment", "StatefulSet"), "apps/v1"),
     **dict.fromkeys(("Role", "RoleBinding", "ClusterRoleBinding"), f"{RBAC}/v1"),
     "Job": "batch/v1",
+    "DaemonSet": "apps/v1",
+    "KafkaTopic": "kafka.strimzi.io/v1",
     "Ledger": "example.com/v1",
     "Kafka": "kafka.strimzi.io/v1",
 }
@@ -253,8 +255,6 @@ class HistoryCluster(FakeRetentionCluster):
 
     def run_text(self, *arguments):
         match arguments:
-            case ["get", namespace, "-o=jsonpath={.metadata.uid}", "--", kind, name]:
-                return get_uid(self._get(f"{kind.partition('.')[0].lower()}s", [name, namespace]))
             case ["get", kind, *rest]:
                 return super().run_text("get", kind.lower(), *rest)
         return super().run_text(*arguments)
@@ -327,6 +327,8 @@ class HistoryCluster(FakeRetentionCluster):
             old, "metadata", "resourceVersion"
         ):
             raise KubectlError(CONFLICT, CONFLICT)
+        elif "status" in old and not path.endswith("/status"):
+            document["status"] = old["status"]
         self.mutate(document)
         changed = {
             f"f:{key}": {}

@@ -14,10 +14,11 @@ from typing import Any
 import pytest
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli import retained_records as kept
-from countersign.features.undo.cli import undo as command
-from countersign.features.undo.cli.history_reader import HistoryFilter
-from countersign.features.undo.cli.run import UndoOptions
+from countersign.features.undo.cli import dialog
+from countersign.features.undo.cli.context import UndoOptions
+from countersign.features.undo.cli.read.history import HistoryFilter
+from countersign.features.undo.cli.read.records import parse_deletion_record
+from countersign.features.undo.cli.run import undo_changes
 from countersign.kube.document import (
     Json,
     JsonObject,
@@ -38,9 +39,13 @@ LATER = NOW + 24 * HOUR
 
 
 def run_undo(cluster, terminal, name, now, **wishes):
-    return command.undo_changes(
-        cluster, terminal, HistoryFilter(names=[name]), now, UndoOptions(**wishes)
-    )
+    return undo_changes(cluster, terminal, HistoryFilter(names=[name]), now, UndoOptions(**wishes))
+
+
+def build_record(**stored):
+    times = {"approved": render_time(NOW), "until": render_time(LATER)}
+    data = {"record": json.dumps(times | stored)}
+    return parse_deletion_record({"metadata": {"name": "delete-1"}, "data": data})
 
 
 def build_manifest(kind: str, name: str, namespace: str = "", api: str = "v1", **spec: Any) -> Json:
@@ -69,7 +74,7 @@ class FakeRetentionCluster(FakeKubectl):
         self.on_write: Callable[[], None] = lambda: None
         binding = build_manifest("ClusterRoleBinding", "countersign-operator")
         self.put(binding | {"subjects": [{"name": "countersign-operator", "namespace": HOME}]})
-        monkeypatch.setattr(kept.time, "sleep", lambda _: self.run_controllers())
+        monkeypatch.setattr(dialog.time, "sleep", lambda _: self.run_controllers())
 
     def add_retained_deletion(
         self,
@@ -115,7 +120,16 @@ class FakeRetentionCluster(FakeKubectl):
             }
             disk["metadata"] |= {
                 "labels": {MARK: "true"},
-                "annotations": {MARK: render_canonical_json({"record": name, "policy": "Delete"})},
+                "annotations": {
+                    MARK: render_canonical_json(
+                        {
+                            "record": name,
+                            "policy": "Delete",
+                            "until": render_time(LATER),
+                            "claim": disk["spec"]["claimRef"],
+                        }
+                    )
+                },
             }
             disk["status"] = {
                 "phase": "Released" if is_made else "Bound",
@@ -185,6 +199,13 @@ class FakeRetentionCluster(FakeKubectl):
                 found = [self.objects.get((plural, place, name)) for name in names]
                 there = [each for each in found if each]
                 return json.dumps({"items": there} if len(names) > 1 else there[0]) if there else ""
+            case ["api-resources", *_]:
+                apis = {key[0]: each["apiVersion"] for key, each in self.objects.items() if key[1]}
+                for plural in apis:
+                    self._raise_if_unreadable(plural)
+                return "\n".join(
+                    f"{plural}.{api.rpartition('/')[0]}".rstrip(".") for plural, api in apis.items()
+                )
             case _:
                 return super().run_text(*arguments)
 

@@ -2,14 +2,12 @@
 
 import pytest
 
-from countersign.features.undo.cli.approved_changes import describe_who_approved_changes
-from countersign.features.undo.cli.retained_records import (
-    DeletionRecord,
-    describe_time_since_deletion,
-)
+from countersign.features.undo.cli.report.approvers import describe_who_approved_changes
+from countersign.features.undo.cli.report.listing import describe_time_since_deletion
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.kube.times import render_time
 from countersign.presentation.request_view import parse_change_request_view
+from tests.features.undo.cli._retained import build_record
 from tests.support.objects import HOUR, KIRO, NOW
 
 SHOP = ObjectLocation("", "v1", "namespaces", "", "shop")
@@ -25,7 +23,7 @@ TOLD = {
         "usable": render_time(NOW + 9 * HOUR),
     },
 }
-RECORD = DeletionRecord("delete-namespace-shop-1", "countersign", {}, TOLD, "")
+RECORD = build_record(**TOLD)
 RELEASED = {
     "pv": {"status": {"phase": "Released", "lastPhaseTransitionTime": render_time(NOW + 6 * HOUR)}}
 }

@@ -10,11 +10,12 @@ from countersign.features.undo.cli import unretain
 from countersign.features.undo.cli.completion import list_restorable_names
 from countersign.features.undo.cli.discard import discard_retained_data
 from countersign.features.undo.cli.doctor import recommend_retaining_volumes
-from countersign.features.undo.cli.lost_data import list_lost_data
-from countersign.features.undo.cli.undo import print_restorable_deletions
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.report.listing import print_restorable_deletions
 from countersign.features.undo.cli.unretain import unretain_bound_volumes
-from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.plan import UndoAction, UndoStep
+from countersign.features.undo.cli.verify.gaps import list_lost_data
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import (
@@ -232,7 +233,7 @@ def test_undo_of_an_application_says_whether_its_data_is_gone(cluster, finalizer
     }
     cluster.namespace("argocd", created=render_time(NOW - HOUR))
     cluster.add_retained_deletion(claims=0, target=target, copies=[application], notCopied=[])
-    assert cluster.undo("argocd/pay", yes=True) == 0
+    assert cluster.undo("argocd/pay", yes=True) == int(is_gone)
     assert ("The data is gone" in cluster.shown) is is_gone
     assert ("is restored." in cluster.shown) is not is_gone
 
@@ -254,23 +255,25 @@ GENERATOR = ObjectLocation("argoproj.io", "v1alpha1", "applicationsets", "argocd
 )
 def test_data_of_a_deployer_is_gone_if_it_was_deleted_and_told_to_prune(place, spec, is_gone):
     old = {"metadata": {"uid": "old"}, "spec": spec}
-    recreated = UndoStep(UndoAction.NOTHING, place, (), old, {"metadata": {"uid": "new"}})
-    assert bool(list_lost_data([recreated])) is is_gone
-    assert list_lost_data([recreated._replace(live=old)]) == []
+    changes = [RecordedChange(HistoryEntry("a", NOW, NOW, "DELETE", place, "old"), {"object": old})]
+    assert (
+        bool(list_lost_data(plan_undo(changes, {place: {"metadata": {"uid": "new"}}}))) is is_gone
+    )
+    assert list_lost_data(plan_undo(changes, {place: old})) == []
 
 
 def test_undo_of_disks_leaves_out_an_excepted_pvc_and_says_what_is_restored(cluster):
     data = cluster.add_released_disk()
     cluster.add_released_disk(2, claim="logs")
     assert list_restorable_names(cluster) == ["shop/logs-0", "shop", "shop/data-0"]
-    with pytest.raises(CountersignError, match="matches none of the selected PVCs"):
+    with pytest.raises(CountersignError, match="matches none of the selected objects"):
         cluster.undo("shop", yes=True, without=["pvc/other"])
     with pytest.raises(CountersignError, match="Cancelled"):
         cluster.undo("shop", "n")
     assert cluster.undo("shop", yes=True, without=["pvc/logs-0"]) == 0
     assert cluster.get_bound_pvcs() == {"data-0": data}
     assert cluster.undo("shop/data-0", yes=True) == 0
-    assert "Already restored: PVC shop/data-0" in cluster.shown
+    assert "0 restored, 1 already" in cluster.shown
 
 
 def test_disk_that_is_being_discarded_cannot_be_restored(cluster):
@@ -329,16 +332,15 @@ def test_replaced_pvc_keeps_its_disk_and_its_workload_is_recreated(cluster, owns
 
 
 def test_pvc_is_not_replaced_if_its_workload_would_take_pvcs_along(cluster):
-    with pytest.raises(CountersignError, match="would delete its PVCs"):
-        replace_pvc_of_a_workload(
-            cluster, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete"}
-        )
+    policy = {"whenDeleted": "Delete"}
+    assert replace_pvc_of_a_workload(cluster, persistentVolumeClaimRetentionPolicy=policy) == 1
+    assert "would delete its PVCs" in cluster.shown
     assert cluster.get_bound_pvcs() == {"data-0": "new-data-0"}
 
 
 def test_pvc_is_not_replaced_if_its_workload_owns_another_pvc(cluster):
-    with pytest.raises(CountersignError, match="would delete its PVCs"):
-        replace_pvc_of_a_workload(cluster, owns="other")
+    assert replace_pvc_of_a_workload(cluster, owns="other") == 1
+    assert "would delete its PVCs" in cluster.shown
     assert cluster.get_bound_pvcs()["data-0"] == "new-data-0"
     assert "new-data-0" not in cluster.patches
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from countersign.features.undo.cli.retained_records import format_volume_count_and_size
+from countersign.features.undo.cli.report.listing import format_volume_count_and_size
+from tests.features.undo.cli._retained import build_record
 
 
 @pytest.mark.parametrize(
@@ -15,4 +16,5 @@ from countersign.features.undo.cli.retained_records import format_volume_count_a
     ],
 )
 def test_volume_summary_states_count_and_total_size(sizes, words):
-    assert format_volume_count_and_size([{"size": size} for size in sizes]) == words
+    record = build_record(volumes=[{"size": size} for size in sizes])
+    assert format_volume_count_and_size(record.volumes) == words

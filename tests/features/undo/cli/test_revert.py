@@ -6,7 +6,7 @@ import pytest
 
 from countersign.api.retained_volumes import LOST_KEY
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli import journal
+from countersign.features.undo.cli.apply import journal
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._history import (
     CONFLICT,
@@ -148,7 +148,7 @@ def test_objects_are_restored_after_what_they_need(shop):
     assert (names[:2], {*names[2:4]}, names[4:]) == (
         ["new", "account"],
         {"binding", "token"},
-        ["custom", "workload", "quota"],
+        ["quota", "custom", "workload"],
     )
     assert "data" not in shop.read(token)
 
@@ -194,8 +194,7 @@ def test_interrupted_undo_is_finished_and_can_be_reversed(shop):
     lost = shop.lose()
     shop.errors["replace", "shop/configmaps"] = CONFLICT
     shop.undo()
-    assert "but not its owner references or field managers" in shop.shown
-    assert "keeps updating it" in shop.shown
+    assert "but not its field managers" in shop.shown
     shop.errors.clear()
     for key in [
         key
@@ -425,7 +424,12 @@ def test_undo_does_not_wait_for_a_pvc_that_a_pod_still_uses(shop):
     for name, mounted in (("other", "logs"), ("db", "data-0")):
         shop.create(
             build(
-                "Pod", name, spec={"volumes": [{"persistentVolumeClaim": {"claimName": mounted}}]}
+                "Pod",
+                name,
+                spec={
+                    "nodeName": "a",
+                    "volumes": [{"persistentVolumeClaim": {"claimName": mounted}}],
+                },
             )
         )
     with pytest.raises(CountersignError, match="pod db still uses it"):

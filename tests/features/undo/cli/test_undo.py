@@ -9,8 +9,8 @@ import pytest
 
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import NoTerminalError, Terminal
-from countersign.features.undo.cli.retained_records import explain_permission_errors
-from countersign.features.undo.cli.undo import print_restorable_deletions
+from countersign.features.undo.cli.dialog import explain_permission_errors
+from countersign.features.undo.cli.report.listing import print_restorable_deletions
 from countersign.kube.document import get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
@@ -182,7 +182,7 @@ def test_undo_leaves_existing_objects_unchanged(cluster):
     assert cluster.get_bound_pvcs() == {"data-1": OLD["data-1"]}
     assert cluster.get_objects_by_name("deployments")["api"]["spec"] == {"replicas": 1}
     assert (
-        "persistentvolumeclaims payments/data-0. A PVC of this name exists and is bound to another volume. The original volume pv-payments-1-0 is retained until"
+        "persistentvolumeclaims payments/data-0. A newer PVC has this name. The original volume pv-payments-1-0 is retained until"
         in cluster.shown
     )
     assert "run the same command with --replace" in cluster.shown

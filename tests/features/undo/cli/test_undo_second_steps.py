@@ -4,11 +4,7 @@ allow deleting everything again.
 
 import pytest
 
-from countersign.features.undo.cli.retained_records import (
-    list_deletion_records,
-    revoke_deletion_approvals,
-)
-from countersign.features.undo.cli.undo import print_restorable_deletions
+from countersign.features.undo.cli.report.listing import print_restorable_deletions
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import LATER, FakeRetentionCluster, build_manifest, run_undo
 from tests.support.objects import HOUR, NOW
@@ -100,12 +96,12 @@ def test_undo_restores_deleted_objects_of_a_namespace_that_still_exists(cluster)
 
 
 @pytest.mark.parametrize("unreadable", [set(), {"changerequests"}])
-def test_revocation_warns_if_the_user_cannot_see_whether_it_is_done(cluster, unreadable):
-    cluster.add_retained_deletion(claims=0, is_made=False)
-    cluster.unreadable = unreadable
-    terminal = cluster.build_interactive_terminal()
-    revoke_deletion_approvals(cluster, terminal, list_deletion_records(cluster), LATER, wait=True)
-    assert ("you may not read ChangeRequests" in cluster.shown) == bool(unreadable)
+def test_revocation_warns_if_the_user_cannot_see_whether_it_is_done(shop, unreadable):
+    shop.approve_deletion(shop.get_objects_by_name("namespaces")["shop"])
+    shop.lose()
+    shop.unreadable = unreadable
+    assert shop.undo() == 0
+    assert ("you may not read ChangeRequests" in shop.shown) == bool(unreadable)
 
 
 def test_undo_also_revokes_the_approval_for_the_enclosing_namespace(cluster):

@@ -153,7 +153,10 @@ def test_update_that_the_webhook_would_not_record_is_not_applied(shop, body):
     target = shop.create(build("ConfigMap", "target"))
     shop.record("UPDATE", target, target, body=body, based_on="1")
     assert (shop.undo(), shop.calls) == (1, [("create", "settings")])
-    assert "shop/target. Its history entry is not valid" in shop.shown
+    assert (
+        "shop/target. Its previous version is not available: its history entry is not valid"
+        in shop.shown
+    )
 
 
 def test_object_that_cannot_be_planned_is_named(shop):

@@ -6,9 +6,9 @@ from datetime import timedelta
 
 from countersign.cli.kubectl import KubectlError
 from countersign.decision.request import Operation, Request
-from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
-from countersign.features.undo.cli.live_objects import read_live_objects
-from countersign.features.undo.history.plan import plan_undo
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.live import read_live_objects
 from countersign.http.admission_review import decode_admission_review
 from countersign.kube.document import parse_json, render_canonical_json
 from tests.features.undo.volumes._retaining import reconcile_with_retention

@@ -4,13 +4,15 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.features.undo.cli.history_reader import is_name_of_object
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.read.history import is_name_of_object
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
-from countersign.features.undo.history.plan import UndoAction, plan_undo
 from countersign.kube.times import render_time
 from tests.support.objects import HOUR, NOW
 
@@ -43,23 +45,23 @@ def test_update_that_failed_on_a_stale_version_does_not_hide_successful_updates_
         build_object(3, **both), (first, second["spec"]), (first, {"a": 0, "b": 1}), (second, both)
     )
     assert [each.entry.name for each in found.changes] == ["change-0", "change-2"]
-    assert (found.wanted["spec"], found.left) == (first["spec"], "")
+    assert (found.wanted["spec"], found.obstacles) == (first["spec"], [])
 
 
 def test_undo_keeps_an_agents_older_value_that_a_human_restored():
     attempts = [(build_object(number, a=number), {"a": number + 1}) for number in (1, 2, 3)]
     found = plan_undo_step(build_object(5, a=2), *attempts)
-    assert (found.action, found.left) == (
+    assert (found.action, *found.obstacles) == (
         UndoAction.STAYS,
-        "these fields do not have the values that the selected changes gave them, so they are not reverted: spec.a. Check their current values yourself",
+        Cause.CHANGED_SINCE.of(["spec.a"]),
     )
 
 
 def test_undo_ignores_a_recorded_delete_request_if_the_object_was_not_deleted():
     found = plan_undo_step({}, (build_object(1, a=1), None), (build_object(2, a=2), {"a": 3}))
-    assert (found.action, found.left) == (
+    assert (found.action, *found.obstacles) == (
         UndoAction.STAYS,
-        "it was not found, and the selected changes do not include its deletion. If `changes` lists none either, recreate it from your own manifests",
+        Cause.NOT_FOUND.of(),
     )
 
 

@@ -5,9 +5,9 @@ not.
 import pytest
 
 from countersign.cli.kubectl import KubectlError
-from countersign.features.undo.cli.privilege_check import find_privileged_steps
+from countersign.features.undo.cli.plan.privileges import find_privileged_steps
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.plan import UndoAction, UndoStep
 
 RBAC = "rbac.authorization.k8s.io"
 EVERYTHING = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]

@@ -13,7 +13,7 @@ from starlette.responses import Response
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.decision.response import Reason
 from countersign.features.undo.cli.doctor import check_agents_reading_secret_history
-from countersign.features.undo.cli.history_reader import HistoryStore
+from countersign.features.undo.cli.read.history import HistoryStore
 from countersign.features.undo.history.entry import (
     HistoryEntry,
     ObjectLocation,

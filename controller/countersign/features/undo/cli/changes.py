@@ -12,16 +12,18 @@ from countersign.cli.manifest_yaml import to_yaml
 from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
+from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.history_health import read_history_write_error
-from countersign.features.undo.cli.history_reader import (
+from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
+from countersign.features.undo.cli.plan.objects import group_changes_by_object, plan_undo
+from countersign.features.undo.cli.read.history import (
     ADMINISTRATOR_HINT,
     HistoryFilter,
     HistoryStore,
     add_history_filter_flags,
 )
-from countersign.features.undo.cli.live_objects import try_reading_live_objects
-from countersign.features.undo.cli.retained_records import explain_permission_errors
-from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.eviction import DELETIONS, UPDATES
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import (
@@ -30,12 +32,6 @@ from countersign.features.undo.history.fields import (
     format_field_path,
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
-from countersign.features.undo.history.plan import (
-    UndoState,
-    assess_changes,
-    group_changes_by_object,
-    plan_undo,
-)
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, get_list, get_string_map
@@ -43,7 +39,12 @@ from countersign.kube.times import format_stored_time, format_time, render_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 
-_OPERATION_VERBS: Final = {CREATE: "created", UPDATE: "changed", DELETE: "deleted"}
+_OPERATION_VERBS: Final = {
+    CREATE: "created",
+    UPDATE: "changed",
+    DELETE: "deleted",
+    CONNECT: "connected to",
+}
 UNDO_VALUES: Final = {
     UndoState.POSSIBLE: "yes",
     UndoState.PARTIAL: "in part",
@@ -60,6 +61,7 @@ UNDO_VALUES: Final = {
     UndoState.CANNOT_SHRINK: "no: a volume cannot shrink",
     UndoState.NOT_RECORDED: "no: {lost}",
     UndoState.UNREADABLE: "no: you may not read it",
+    UndoState.IRREVERSIBLE: "no: what it did there is not recorded",
     UndoState.UNKNOWN: "no: it cannot be checked",
 }
 """The field `undo` of `-o json`. Scripts compare these values, so they never change."""
@@ -119,20 +121,17 @@ def show_changes(
 ) -> None:
     """Raises CountersignError."""
     store = HistoryStore(cluster)
-    changes = store.load_all_changes_of_same_objects(
-        [
-            each
-            for each in store.select_entries(history_filter)
-            if each.author or history_filter.names or history_filter.namespace
-        ]
-    )
+    entries = store.select_entries(history_filter)
+    if not (history_filter.names or history_filter.namespace):
+        entries = [each for each in entries if each.author]
+    changes = store.load_all_changes_of_same_objects(entries)
     live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
     steps = plan_undo(changes, live.found, live.errors)
     of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
-    assessed = sorted(
-        (row for step in steps for row in assess_changes(step, of[step.place])),
-        key=lambda row: row[0].entry.at,
-    )
+    assessed = [row for step in steps for row in assess_changes(step, of[step.place])]
+    connections = (RecordedChange(each, {}) for each in entries if each.operation == CONNECT)
+    assessed += [(each, UndoState.IRREVERSIBLE) for each in connections]
+    assessed.sort(key=lambda row: row[0].entry.at)
     changes = [each for each in changes if each.selected]
     reach = _summarize_history_time_range(store.read_eviction_times(), changes, history_filter)
     if output_format:
@@ -241,15 +240,19 @@ def _format_table_row(
             dict.fromkeys(each.entry.author or "Kubernetes" for each, _ in changes_with_undo_status)
         ),
         ", ".join(
-            dict.fromkeys(
-                _OPERATION_VERBS[each.entry.operation] for each, _ in changes_with_undo_status
-            )
+            dict.fromkeys(_describe_action(each.entry) for each, _ in changes_with_undo_status)
         ),
         entry.place.display_name,
         str(len(changes_with_undo_status)),
         _join_verdicts([verdict for _, verdict in changes_with_undo_status]),
         format_truncated_list(fields, 2) if fields else "",
     )
+
+
+def _describe_action(entry: HistoryEntry) -> str:
+    if entry.operation == CONNECT and entry.subresource:
+        return f"ran {entry.subresource} in"
+    return _OPERATION_VERBS[entry.operation]
 
 
 def _join_verdicts(verdicts: Sequence[str]) -> str:
@@ -264,7 +267,7 @@ def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) ->
     entry = change.entry
     terminal.print_line(
         style_bold(
-            f"{entry.name}: {entry.username} {_OPERATION_VERBS[entry.operation]} {entry.place.display_name} at {format_time(entry.at)}."
+            f"{entry.name}: {entry.username} {_describe_action(entry)} {entry.place.display_name} at {format_time(entry.at)}."
         ),
         f" Can undo: {undo_status}",
     )

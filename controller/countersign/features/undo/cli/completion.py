@@ -1,13 +1,13 @@
 """Shell completion for `undo` and `discard`."""
 
 from countersign.cli.kubectl import KubectlClient
-from countersign.features.undo.cli.retained_records import list_deletion_records
+from countersign.features.undo.cli.read.records import RecordKind, list_deletion_records
 
 
 def list_restorable_names(cluster: KubectlClient) -> list[str]:
     names = []
     for record in list_deletion_records(cluster):
         names.append(record.display_name)
-        if record.is_for_released_volume:
+        if record.kind is RecordKind.RELEASED:
             names += record.namespaces
     return list(dict.fromkeys(names))

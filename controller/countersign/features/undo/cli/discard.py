@@ -5,40 +5,37 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
-from countersign.api.names import ANNOTATION_DISCARD, ANNOTATION_KEPT, LABEL_KEPT
+from countersign.api.names import ANNOTATION_DISCARD, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
+from countersign.features.undo.cli.apply.records import annotate_record
+from countersign.features.undo.cli.dialog import explain_permission_errors, prompt_user, wait_until
 from countersign.features.undo.cli.discard_history import (
     confirm_and_delete_entries,
     delete_entries,
     discard_history_entries,
     list_entries_of_namespace,
 )
-from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
-from countersign.features.undo.cli.released_volumes import (
+from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.live import get_existing_objects, list_retained_volumes
+from countersign.features.undo.cli.read.records import (
+    DeletionRecord,
+    RecordKind,
+    list_deletion_records,
+)
+from countersign.features.undo.cli.report.listing import format_volume_lines
+from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_executed
+from countersign.features.undo.cli.select.disks import (
     check_has_own_record,
     choose_disk,
     find_released_records,
     list_disks,
 )
-from countersign.features.undo.cli.retained_records import (
-    DeletionRecord,
-    annotate_deletion_record,
-    explain_permission_errors,
-    find_approved_but_unexecuted_deletions,
-    find_newest_deletion_record,
-    format_volume_lines,
-    get_existing_objects,
-    list_deletion_records,
-    list_retained_volumes,
-    prompt_user,
-    wait_until,
-)
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, get_list, get_name, get_string
+from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
@@ -104,10 +101,9 @@ def discard_retained_data(
         return 0
     chosen = _select_records(cluster, terminal, records, retained, name, may_ask=not yes)
     others = [each for each in records if name in each.namespaces and each not in chosen]
-    unused = find_approved_but_unexecuted_deletions(cluster, others)
-    others = [each for each in others if each.name not in unused]
+    others = select_executed(cluster, others)
     entries = []
-    if all(each.is_namespace or each.is_for_released_volume for each in chosen):
+    if all(each.is_namespace or each.kind is RecordKind.RELEASED for each in chosen):
         entries = list_entries_of_namespace(HistoryStore(cluster), name, others)
     if chosen:
         _discard_deletions(cluster, terminal, chosen, retained, name, entries, yes=yes)
@@ -145,12 +141,7 @@ def _discard_deletions(
         volume for volume, each in volumes.items() if get_string(each, "status", "phase") != "Bound"
     ]
     in_use = [volume for volume in volumes if volume not in released]
-    own_policy = [
-        each
-        for record in chosen
-        for each in get_list(record.details, "volumes")
-        if get_string(each, "policy") == "Retain"
-    ]
+    own_policy = [each for record in chosen for each in record.volumes if each.policy == "Retain"]
     title = "all deletions"
     what = "the word all"
     answer = "all"
@@ -186,7 +177,7 @@ def _discard_deletions(
     ):
         raise CountersignError("Cancelled. Nothing was changed.")
     for record in chosen:
-        annotate_deletion_record(cluster, record, {ANNOTATION_DISCARD: "true"})
+        annotate_record(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait_until_discarded(cluster, terminal, chosen, volumes)
     if entries:
         delete_entries(cluster, entries, only_secret_values=False)
@@ -220,7 +211,7 @@ def _select_records(
         if candidates:
             now = SystemClock().now()
             return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
-    if found := find_newest_deletion_record(cluster, terminal, records, name):
+    if found := find_newest_deletion(cluster, terminal, records, name):
         return [found]
     if released:
         return released
@@ -238,11 +229,11 @@ def _select_volumes(
     volumes: Mapping[str, JsonObject], records: Sequence[DeletionRecord], *, is_all: bool
 ) -> dict[str, JsonObject]:
     """The volumes that get their reclaim policy back when these records are discarded."""
+    from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
+
+    names = {each.name for each in records}
     listed = {
-        (get_string(each, "name"), uid)
-        for record in records
-        for each in get_list(record.details, "volumes")
-        for uid in ("", get_string(each, "uid"))
+        (each.name, uid) for record in records for each in record.volumes for uid in ("", each.uid)
     }
     selected = {}
     for name, volume in volumes.items():
@@ -252,8 +243,8 @@ def _select_volumes(
             is_listed = (name, get_string(volume, "spec", "claimRef", "uid")) in listed
             is_selected = is_released and is_listed and advance.policy != "Retain"
         else:
-            annotation = get_string(volume, "metadata", "annotations", ANNOTATION_KEPT)
-            is_selected = is_all or any(f'"record":"{each.name}"' in annotation for each in records)
+            retention = parse_volume(volume).retention
+            is_selected = is_all or (retention is not None and retention.record in names)
         if is_selected:
             selected[name] = volume
     return selected
@@ -316,7 +307,7 @@ def _is_volume_cleanup_pending(volume: JsonObject) -> bool:
 
 def _describe_recorded_objects(record: DeletionRecord) -> str:
     """What is deleted with the record besides its volumes; "" if nothing."""
-    if record.approved_deletion:
+    if record.scope:
         return f"the recorded objects of {record.target_description}, including any Secrets"
     if record.packed_manifests:
         return f"the saved manifests of {record.target_description}"

@@ -6,8 +6,9 @@ from functools import partial
 from countersign.api.history import DISCARD_OPTION
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_bold, style_green
-from countersign.features.undo.cli.history_reader import HistoryFilter, HistoryStore
-from countersign.features.undo.cli.retained_records import DeletionRecord, prompt_user
+from countersign.features.undo.cli.dialog import prompt_user
+from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.errors import CountersignError
 
@@ -24,11 +25,10 @@ def list_entries_of_namespace(
         return []
     if not any(each.place.effective_namespace == name for each in store.listed_entries):
         return []
-    scopes = [each.approved_deletion for each in remaining if each.approved_deletion]
     return [
         entry
         for entry in store.list_entries(HistoryFilter(namespace=name), include_copies=True)
-        if not any(each.includes_history_entry(entry) for each in scopes)
+        if not any(each.includes(entry) for each in remaining)
     ]
 
 

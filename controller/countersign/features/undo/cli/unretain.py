@@ -14,9 +14,8 @@ from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.terminal import Terminal, style_bold, style_red
-from countersign.features.undo.cli.retained_records import explain_permission_errors, is_terminating
-from countersign.features.undo.cli.run import require_confirmation
-from countersign.kube.document import JsonObject, get_name, get_string, get_uid
+from countersign.features.undo.cli.dialog import explain_permission_errors, require_confirmation
+from countersign.kube.document import JsonObject, get_name, get_string, get_uid, is_terminating
 
 _EXAMPLES: Final = """\
   {program} unretain    after an uninstallation or a rollback"""

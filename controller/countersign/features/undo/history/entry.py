@@ -44,6 +44,8 @@ REACH: Final = "reach"
 The times are grouped by pool, and then by agent.
 """
 
+UNDO_FIELD_MANAGER: Final = "countersign-undo"
+"""The field manager of `undo`, until it has returned the fields to their previous managers."""
 CONTROLLERS: Final = (
     "system:kube-controller-manager",
     "system:serviceaccount:kube-system:generic-garbage-collector",

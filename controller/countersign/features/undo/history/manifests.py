@@ -4,10 +4,11 @@ from copy import deepcopy
 from datetime import datetime
 from typing import Final
 
+from countersign.api.deletion_triggers import MEMBERS, sets_time_to_live
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import is_countersign_metadata_key
-from countersign.features.undo.history.kinds import is_custom_resource_group
+from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
 from countersign.kube.document import (
     Json,
     JsonObject,
@@ -72,6 +73,14 @@ def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
                 made["spec"]["template"]
             )
     return made
+
+
+def list_time_to_live_keys(place: ObjectLocation, document: JsonObject) -> list[str]:
+    """The labels and annotations that would make a cleaner delete restored data again."""
+    if place.qualified_resource not in DATA_HOLDING_KINDS:
+        return []
+    maps = (get_string_map(document, "metadata", member) for member in MEMBERS)
+    return sorted({key for each in maps for key in each if sets_time_to_live(key, each[key])})
 
 
 def drop_status_conditions_set_since(change: RecordedChange, since: datetime) -> RecordedChange:

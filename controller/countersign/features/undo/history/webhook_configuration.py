@@ -25,12 +25,11 @@ from countersign.api.names import (
 )
 from countersign.api.types import ProtectFrom
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import HEADER_KEY
+from countersign.features.undo.history.entry import HEADER_KEY, UNDO_FIELD_MANAGER
 from countersign.features.undo.history.kinds import (
     RECORDED_CORE_RESOURCES,
     is_custom_resource_group,
 )
-from countersign.features.undo.history.plan import UNDO_FIELD_MANAGER
 from countersign.kube.cel import (
     TRUE,
     join_with_and,

@@ -1,0 +1,1 @@
+"""Writes a plan to the cluster, with the caller's own permissions."""

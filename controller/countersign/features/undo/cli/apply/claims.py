@@ -1,0 +1,113 @@
+"""Binds restored PVCs to their old PersistentVolumes. The functions raise CountersignError."""
+
+import json
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from countersign.api.advance_retention import read_advance_retention
+from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
+from countersign.features.undo.cli.apply.records import request_volumes
+from countersign.features.undo.cli.apply.writer import Writer
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.dialog import wait_until
+from countersign.features.undo.cli.plan.claims import find_retaining_record, needs_old_volume
+from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_volume_name, is_bound, may_use_claim
+from countersign.features.undo.cli.read.live import read_live_objects, read_volumes
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import JsonObject, get_string, get_uid
+
+
+def delete_newer_claims(
+    context: Context, writer: Writer, steps: Sequence[UndoStep]
+) -> list[UndoStep]:
+    """Deletes the PVCs that `--replace` replaces, and the steps' workloads that use them.
+
+    Their volumes are retained. Returns the steps that create both again.
+    """
+    claims = [each for each in steps if each.is_claim and each.action is UndoAction.REPLACE]
+    if not claims:
+        return []
+    users = [
+        each
+        for each in steps
+        if each.wanted
+        and each.place.group == "apps"
+        and any(may_use_claim(each.live, claim.place) for claim in claims)
+    ]
+    doomed = writer.save_for_replacement([*users, *claims])
+    for claim in doomed:
+        if claim.is_claim and get_volume_name(claim.live):
+            _retain_newer_volume(context, claim)
+    for step in doomed:
+        writer.delete(step)
+    return writer.wait_for_free_names([each.take(UndoAction.RESTORE) for each in doomed])
+
+
+def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
+    name = get_volume_name(claim.live)
+    volume = read_volumes(context.cluster, [name]).get(name, {})
+    remains = (
+        f"The newer data of PVC {claim.place.namespaced_name} remains in PersistentVolume {name}"
+    )
+    policy = get_string(volume, "spec", "persistentVolumeReclaimPolicy")
+    if read_advance_retention(volume) and policy == "Retain":
+        context.terminal.print_line(
+            f"{remains}, for as long as the environment's keepDeleted says. `undo` lists it."
+        )
+        return
+    # With our label and annotation, the volume of own work would be retained only for a short time.
+    patch = {
+        "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {ANNOTATION_KEPT: None}},
+        "spec": {"persistentVolumeReclaimPolicy": "Retain"},
+    }
+    context.cluster.run_text(
+        "patch", "persistentvolume", name, "--type=merge", f"--patch={json.dumps(patch)}"
+    )
+    context.terminal.print_line(
+        f"{remains}, whose reclaim policy is now Retain. Delete that volume yourself when you no longer need it."
+    )
+
+
+def restore_claims(
+    context: Context, writer: Writer, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
+) -> None:
+    """Writes the PVCs, and waits until each is bound to its old volume.
+
+    The operator frees the volumes first, because PVCs created before that would take longer to
+    bind.
+    """
+    cluster = context.cluster
+    claims = list(filter(needs_old_volume, steps))
+    writer.apply([each for each in steps if not needs_old_volume(each)])
+    if not claims:
+        return
+    remedy = f"Check that Countersign's operator is running: kubectl -n {context.records[0].own_namespace} get pods. Then run the same command again to continue."
+    wait = partial(wait_until, context.terminal, timeout_advice=remedy)
+
+    def read_claims() -> Mapping[ObjectLocation, JsonObject | None]:
+        return read_live_objects(cluster, (each.place for each in writer.drop_failed(claims)))
+
+    def list_held_volumes() -> list[JsonObject]:
+        """Those whose claimRef still points to a deleted PVC."""
+        found = read_volumes(cluster, (get_volume_name(each.wanted) for each in claims)).values()
+        free = {"", *map(get_uid, read_claims().values())}
+        return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]
+
+    # The operator would mistake a volume that is still Bound for one that is already restored.
+    wait(lambda: not any(map(is_bound, list_held_volumes())), "Kubernetes has released the volumes")
+    records = (find_retaining_record(context.records, each) for each in claims)
+    for record in {each.name: each for each in records if each}.values():
+        request_volumes(cluster, record, namespaces)
+    wait(lambda: not list_held_volumes(), "the operator has made the volumes available")
+    writer.apply([each for each in claims if each.action is not UndoAction.BIND])
+    wait(
+        lambda: all(map(is_bound, read_claims().values())),
+        "all PVCs are bound to their original volumes",
+    )
+    # A PVC that a controller has created may have got a new volume instead.
+    bound = read_claims()
+    for claim in writer.drop_failed(claims):
+        if get_volume_name(bound[claim.place]) != get_volume_name(claim.wanted):
+            writer.fail(claim, Cause.BOUND_ELSEWHERE.of())

@@ -1,0 +1,109 @@
+"""Builds what the writer sends to the API server."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.api.names import LABEL_ASIDE
+from countersign.features.undo.cli.apply.field_managers import (
+    get_field_manager_key,
+    restore_field_managers,
+)
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.history.entry import UNDO_FIELD_MANAGER
+from countersign.features.undo.history.fields import is_countersign_metadata_key
+from countersign.features.undo.history.manifests import (
+    build_restore_manifest,
+    list_time_to_live_keys,
+)
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_string,
+    get_string_map,
+)
+
+# This annotation pauses Strimzi until the Kafka resource's status is restored. Otherwise Strimzi
+# would give the Kafka cluster a new ID.
+_STRIMZI_PAUSE: Final = "strimzi.io/pause-reconciliation"
+
+
+def is_created_paused(step: UndoStep) -> bool:
+    return step.place.group == "kafka.strimzi.io"
+
+
+def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
+    made = build_restore_manifest(step.place, step.wanted)
+    metadata = made["metadata"]
+    for key in list_time_to_live_keys(step.place, made):
+        metadata.get("labels", {}).pop(key, None)
+        metadata.get("annotations", {}).pop(key, None)
+    if owners:
+        metadata["ownerReferences"] = owners
+    if is_created_paused(step):
+        metadata.setdefault("annotations", {})[_STRIMZI_PAUSE] = "true"
+    return made
+
+
+def list_address_fallbacks(service: JsonObject) -> list[tuple[str, JsonObject]]:
+    """Versions of a Service that give up more and more of its addresses, with what each gets."""
+    address: Json = {"clusterIP": None, "clusterIPs": None}
+    ports = {
+        "ports": [{**port, "nodePort": None} for port in get_list(service, "spec", "ports")],
+        "healthCheckNodePort": None,
+    }
+    changes = {
+        "a new cluster IP": address,
+        "new node ports": ports,
+        "a new cluster IP and new node ports": address | ports,
+    }
+    spec = get_mapping(service, "spec")
+    return [(what, {**service, "spec": {**spec, **changed}}) for what, changed in changes.items()]
+
+
+def build_update(step: UndoStep) -> JsonObject:
+    """A replacement has the old contents, labels and annotations, and the live other metadata.
+
+    Countersign's own labels and annotations keep their live values.
+    """
+    if step.action is UndoAction.REVERT:
+        return step.wanted
+    made = build_restore_manifest(step.place, step.wanted)
+    metadata = dict(step.live["metadata"])
+    for member in ("labels", "annotations"):
+        live = get_string_map(metadata, member)
+        ours = {key: value for key, value in live.items() if is_countersign_metadata_key(key)}
+        metadata[member] = get_string_map(made, "metadata", member) | ours
+    made["metadata"] = metadata
+    if step.place.qualified_resource == "services":  # A Service's cluster IP is immutable.
+        addresses = {key: step.live["spec"].get(key) for key in ("clusterIP", "clusterIPs")}
+        made["spec"] = {**get_mapping(made, "spec"), **addresses}
+    return made
+
+
+def set_old_status(step: UndoStep, live: Json) -> None:
+    """The live object's conditions stay, since its controller has just written them."""
+    newer = get_list(live, "status", "conditions")
+    live["status"] = dict(get_mapping(step.wanted, "status"))
+    if newer:
+        live["status"]["conditions"] = newer
+
+
+def hand_over(step: UndoStep, live: Json) -> None:
+    """Gives the object back to its field managers and its controller.
+
+    Otherwise the next server-side apply, such as Helm's, would conflict with our field manager.
+    """
+    metadata = live["metadata"]
+    earlier = [get_list(each.body, "managedFields") for each in step.changes]
+    known = restore_field_managers(get_list(metadata, "managedFields"), earlier, UNDO_FIELD_MANAGER)
+    if step.recreates:
+        old = get_list(step.wanted, "metadata", "managedFields")
+        known += [each for each in old if get_string(each, "subresource") != "status"]
+    managers = {get_field_manager_key(each): each for each in known}
+    others = [each for key, each in managers.items() if key[0] != UNDO_FIELD_MANAGER]
+    metadata["managedFields"] = others or [{}]
+    metadata.get("labels", {}).pop(LABEL_ASIDE, None)
+    if _STRIMZI_PAUSE not in get_string_map(step.wanted, "metadata", "annotations"):
+        metadata.get("annotations", {}).pop(_STRIMZI_PAUSE, None)

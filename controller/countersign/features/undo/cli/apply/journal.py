@@ -1,0 +1,201 @@
+"""Records in the history what `undo` is about to overwrite, and which changes it has finished."""
+
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import timedelta
+from functools import cached_property
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.features.undo.cli.plan.rewind import list_unreverted_fields
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.history import (
+    LABEL_FINISHED,
+    LABEL_OWN,
+    LABEL_RUN,
+    HistoryStore,
+)
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.history.bodies import build_history_entry_body
+from countersign.features.undo.history.entry import (
+    CREATE,
+    MAX_BODY_BYTES,
+    UPDATE,
+    HistoryEntry,
+    ObjectLocation,
+    compress_body,
+)
+from countersign.features.undo.history.fields import format_field_path
+from countersign.features.undo.history.kinds import must_store_history_in_secret
+from countersign.features.undo.history.storage import (
+    HELM_LABELS,
+    build_entry_config_map,
+    build_secret_for_entry_body,
+    generate_entry_name,
+)
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import Json, JsonObject, get_name, get_string, get_uid
+
+_MIN_RETENTION: Final = timedelta(days=1)
+PlannedWrite = tuple[UndoStep, str, JsonObject]
+"""A step, its operation, and the resulting object."""
+
+
+class UndoJournal:
+    """Writes the history entries of one run of `undo`, and labels each with the run's `name`."""
+
+    def __init__(self, cluster: KubectlClient, store: HistoryStore) -> None:
+        self._cluster = cluster
+        self._store = store
+        self.name = f"undo-{secrets.token_hex(6)}"
+        self.has_saved = False
+        self.fault = "the history is turned off in this cluster"
+
+    @cached_property
+    def username(self) -> str:
+        return fetch_username(self._cluster)
+
+    def has_history_entry(self, uid: str) -> bool:
+        """Whether the history has an entry for this object, other than its creation by a person."""
+        return uid in self._recorded_uids
+
+    @cached_property
+    def _recorded_uids(self) -> set[str]:
+        return {
+            each.uid
+            for each in self._store.listed_entries
+            if each.agents or each.operation != CREATE
+        }
+
+    def record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
+        """Records what the writes will overwrite.
+
+        Returns the objects that could not be recorded. `fault` says why.
+        """
+        if not self._store.is_on:
+            return {step.place for step, _, _ in writes}
+        entries = []
+        failed = set()
+        for step, operation, new in writes:
+            if body := build_history_entry_body(operation, step.place, step.live, new):
+                packed = compress_body(body)
+                if len(packed) > MAX_BODY_BYTES:
+                    failed.add(step.place)
+                    self.fault = "it is too large for the history"
+                    continue
+                entry = self._build_history_entry(
+                    step.place, operation, [step], len(packed)
+                )._replace(
+                    uid=get_uid(step.live or new),
+                    username=self.username,
+                    based_on=get_string(step.live, "metadata", "resourceVersion"),
+                    sealed=must_store_history_in_secret(step.place),
+                )
+                entries.append((entry, step, packed))
+        made = self._create_objects(
+            "configmaps", [self._build_entry_config_map(*each) for each in entries]
+        )
+        bodies = self._create_objects(
+            "secrets",
+            [
+                self._build_entry_secret(made[entry.name], step, packed)
+                for entry, step, packed in entries
+                if entry.sealed and entry.name in made
+            ],
+        )
+        self.has_saved |= bool(made)
+        return failed | {
+            each.place
+            for each, _, _ in entries
+            if each.name not in (bodies if each.sealed else made)
+        }
+
+    def mark_undone(self, steps: Sequence[UndoStep]) -> bool:
+        """Marks the changes that these steps have verified as undone.
+
+        Returns False if that failed.
+        """
+        done = dict(mark for each in steps for mark in _list_finished_changes(each))
+        if not (done and self._store.is_on):
+            return True
+        packed = compress_body({"undone": done})
+        entry = self._build_history_entry(
+            ObjectLocation("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
+        )
+        head = self._build_entry_config_map(entry, steps[0], packed)
+        head["metadata"]["labels"][LABEL_FINISHED] = "true"
+        return bool(self._create_objects("configmaps", [head]))
+
+    def _build_history_entry(
+        self, location: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
+    ) -> HistoryEntry:
+        now = SystemClock().now()
+        spans = (each.entry.until - each.entry.at for step in undo_steps for each in step.changes)
+        until = now + max([_MIN_RETENTION, *spans])
+        return HistoryEntry(generate_entry_name(), now, until, operation, location, size=size)
+
+    def _build_entry_config_map(
+        self, entry: HistoryEntry, step: UndoStep, compressed_body: bytes
+    ) -> Json:
+        made = build_entry_config_map(
+            entry,
+            compressed_body,
+            self._store.get_recorded_environments(step.changes),
+            {},
+        )
+        made["metadata"]["labels"][LABEL_RUN] = self.name
+        if any(each.entry.username == entry.username for each in step.changes):
+            made["metadata"]["labels"][LABEL_OWN] = "true"
+        return made
+
+    def _build_entry_secret(
+        self, entry_config_map: JsonObject, step: UndoStep, compressed_body: bytes
+    ) -> Json:
+        is_helm = get_string(step.live, "metadata", "labels", "owner") == HELM_LABELS["owner"]
+        return build_secret_for_entry_body(
+            entry_config_map,
+            compressed_body,
+            {LABEL_RUN: self.name, **(HELM_LABELS if is_helm else {})},
+        )
+
+    def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
+        """Creates the objects, and returns those that exist afterwards, by name.
+
+        It makes a single kubectl call to create them, which is much faster than one for each.
+        """
+        if not documents:
+            return {}
+        together = {"apiVersion": "v1", "kind": "List", "items": documents}
+        try:
+            self._cluster.send_manifest(
+                "create", together, "--validate=false", f"--namespace={self._store.namespace}"
+            )
+        except KubectlError as error:
+            # kubectl continues after a failure and its output cannot be parsed as one document, so
+            # list the objects below to learn which were created.
+            self.fault = (
+                "the write to the history was denied"
+                if error.is_forbidden
+                else "the write to the history failed"
+            )
+        try:
+            found = list_all_pages(
+                self._cluster, f"{self._store.root}/{resource}", f"{LABEL_RUN}={self.name}"
+            )
+            wanted = set(map(get_name, documents))
+            return {get_name(each): each for each in found if get_name(each) in wanted}
+        except KubectlError:
+            self.fault = "the history could not be read to check the copy"
+            return {}
+
+
+def _list_finished_changes(step: UndoStep) -> Iterator[tuple[str, list[str]]]:
+    """Yields each change that needs no further undo, with its fields that could not be reverted."""
+    has_only_conflicts = step.action is UndoAction.STAYS and step.open_fields
+    if not (step.action is UndoAction.NOTHING or has_only_conflicts):
+        return
+    for change in step.changes:
+        names = map(format_field_path, list_unreverted_fields(change))
+        left = [name for name in names if name in step.open_fields]
+        if change.entry.uid and not (change.undone and left == list(change.open_fields)):
+            yield change.entry.name, left

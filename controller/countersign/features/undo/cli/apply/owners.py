@@ -1,0 +1,76 @@
+"""Finds today's owners of a restored object.
+
+With a reference to an owner that is missing or terminating, the garbage collector would delete the
+object again.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from countersign.cli.kubectl import KubectlError
+from countersign.cli.terminal import style_yellow
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.read.dependents import identify_owner, read_owner
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_owner_uids,
+    get_string,
+    get_uid,
+    is_terminating,
+)
+
+_SHORT_LIVED: Final = ("Pod", "Job.batch")
+
+
+class Owners:
+    def __init__(self, context: Context, steps: Sequence[UndoStep]) -> None:
+        self._context = context
+        self._planned = {each.place: each.live for each in steps}
+        self._current = dict(self._planned)
+        # An owner counts even if an earlier run has restored it.
+        self._places = {each.entry.uid: step.place for step in steps for each in step.deletions}
+        self._places |= {get_uid(each.wanted): each.place for each in steps}
+        self._read: dict[tuple[str, str, str], JsonObject] = {}
+
+    def note(self, place: ObjectLocation, document: JsonObject) -> None:
+        """`document` is what has this name now."""
+        self._current[place] = document
+
+    def list_places(self, step: UndoStep) -> list[ObjectLocation]:
+        """Those of the object's old owners that have a step."""
+        return [self._places[uid] for uid in get_owner_uids(step.wanted) if uid in self._places]
+
+    def build_references(self, step: UndoStep) -> list[JsonObject]:
+        references: list[JsonObject] = []
+        for old in get_list(step.wanted, "metadata", "ownerReferences"):
+            owner = self._find_owner(step, old)
+            if owner and not is_terminating(owner):
+                references.append({**old, "uid": get_uid(owner)})
+        return references
+
+    def _find_owner(self, step: UndoStep, old: JsonObject) -> JsonObject:
+        replaces_claim = step.is_claim and self._context.options.replace
+        if replaces_claim and identify_owner(old)[0] in _SHORT_LIVED:
+            return {}
+        uid = get_string(old, "uid")
+        if uid in self._places:
+            return self._current[self._places[uid]]
+        namesake = self._read_namesake(step.place.namespace, old)
+        # The newer PVC is already gone if an interrupted run has deleted it.
+        newer = self._planned.get(step.place)
+        is_heir = replaces_claim and (not newer or get_uid(namesake) in get_owner_uids(newer))
+        return namesake if is_heir or get_uid(namesake) == uid else {}
+
+    def _read_namesake(self, namespace: str, reference: JsonObject) -> JsonObject:
+        key = (namespace, *identify_owner(reference))
+        if key not in self._read:
+            try:
+                self._read[key] = read_owner(self._context.cluster, namespace, reference)
+            except KubectlError as error:
+                self._read[key] = {}
+                warning = f"Warning: the owner {key[1]} {key[2]} cannot be read, so its objects are restored without it: {error}"
+                self._context.terminal.print_line(style_yellow(warning))
+        return self._read[key]

@@ -1,0 +1,75 @@
+"""Asks the operator to act on a deletion record, by annotating it.
+
+The functions raise CountersignError.
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+
+from countersign.api.names import ANNOTATION_REVOKED, ANNOTATION_UNDO, ANNOTATION_UNDONE, UNDONE
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.request_names import CHANGE_REQUESTS
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.dialog import wait_until
+from countersign.features.undo.cli.read.live import get_existing_objects
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.kube.document import JsonObject, get_list, get_string
+from countersign.kube.times import render_time
+
+
+def annotate_record(
+    cluster: KubectlClient,
+    record: DeletionRecord,
+    annotations: Mapping[str, str | None],
+    *flags: str,
+) -> None:
+    patch = json.dumps({"metadata": {"annotations": annotations}})
+    metadata = {"name": record.name, "namespace": record.own_namespace}
+    document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+    cluster.send_manifest("patch", document, "--type=merge", f"--patch={patch}", *flags)
+
+
+def check_permission(context: Context, records: Sequence[DeletionRecord]) -> None:
+    revoked = {ANNOTATION_REVOKED: render_time(context.now)}
+    for record in records:
+        annotate_record(context.cluster, record, revoked, "--dry-run=server")
+
+
+def request_volumes(
+    cluster: KubectlClient, record: DeletionRecord, namespaces: Mapping[str, str]
+) -> None:
+    """The operator frees the record's volumes only for these namespaces' UIDs."""
+    uids = ",".join(namespaces[name] for name in record.namespaces if name in namespaces)
+    annotations = {ANNOTATION_UNDO: uids or record.target_uid, ANNOTATION_UNDONE: None}
+    annotate_record(cluster, record, annotations)
+
+
+def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> None:
+    for record in records:
+        annotate_record(context.cluster, record, {ANNOTATION_REVOKED: render_time(context.now)})
+    if records and not context.history.is_installed:
+        context.terminal.print_line(
+            "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again. Ask a cluster administrator to upgrade Countersign."
+        )
+        return
+    names = [each.name for each in records]
+    try:
+        wait_until(
+            context.terminal,
+            lambda: all(
+                map(_is_revoked, get_existing_objects(context.cluster, CHANGE_REQUESTS, names))
+            ),
+            "the operator has revoked the approvals of the deletion",
+            "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
+        )
+    except KubectlError as error:
+        if not error.is_forbidden:
+            raise
+        context.terminal.print_line(
+            "Warning: you may not read ChangeRequests, so undo cannot wait until the operator has revoked the approval of the deletion. Until then, the requester can use it again. Ask a cluster administrator to check that its change request has the condition Undone."
+        )
+
+
+def _is_revoked(change_request: JsonObject) -> bool:
+    conditions = get_list(change_request, "status", "conditions")
+    return any(get_string(each, "type") == UNDONE for each in conditions)

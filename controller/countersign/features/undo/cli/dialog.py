@@ -1,0 +1,95 @@
+"""Asks the user, and says what a command is waiting for or which permission it lacks."""
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from countersign.api import sentences
+from countersign.api.names import MANUAL
+from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import NoTerminalError, Terminal, style_yellow
+from countersign.kube.errors import CountersignError
+
+_POLL_SECONDS: Final = 0.5
+_POLLS_BEFORE_MESSAGE: Final = 4
+_POLLS_BETWEEN_EXPLANATIONS: Final = 10
+_MAX_POLLS: Final = 240
+
+
+def prompt_user(terminal: Terminal, question: str, non_interactive_flag: str) -> str:
+    """Asks the user a question, and returns the answer.
+
+    `non_interactive_flag` is the flag that scripts pass instead of answering. Raises
+    NoTerminalError.
+    """
+    try:
+        return terminal.prompt(question)
+    except NoTerminalError as error:
+        raise NoTerminalError(
+            f"{error}\nTo continue without a prompt, add {non_interactive_flag}."
+        ) from None
+
+
+def require_confirmation(terminal: Terminal, question: str, non_interactive_flag: str) -> None:
+    """Raises CountersignError unless the user answers yes."""
+    answer = prompt_user(terminal, f"{question} [y/N] ", non_interactive_flag)
+    if answer.lower() not in ("y", "yes"):
+        raise CountersignError("Cancelled. Nothing was changed.")
+
+
+def wait_until(
+    terminal: Terminal,
+    is_done: Callable[[], bool],
+    description: str,
+    timeout_advice: str,
+    explain: Callable[[], Iterable[str]] = list,
+) -> None:
+    """Polls until `is_done` returns true. Raises CountersignError after two minutes.
+
+    If that takes long, it prints what it waits for, and each new line that `explain` returns.
+    """
+    said = set()
+    for attempt in range(_MAX_POLLS):
+        if is_done():
+            return
+        if attempt == _POLLS_BEFORE_MESSAGE:
+            terminal.print_line(f"Waiting until {description} ...")
+        if attempt % _POLLS_BETWEEN_EXPLANATIONS == _POLLS_BEFORE_MESSAGE:
+            for line in explain():
+                if line not in said:
+                    said.add(line)
+                    terminal.print_line(style_yellow(line))
+        time.sleep(_POLL_SECONDS)
+    raise CountersignError(
+        f"Timed out after two minutes while waiting until {description}. {timeout_advice}"
+    )
+
+
+@contextmanager
+def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[None]:
+    """Rewrites permission errors so that they say what to do next.
+
+    A person is told which permission is missing, and an agent is told whom to ask. `command` is the
+    command that somebody else can run instead.
+
+    Raises CountersignError.
+    """
+    try:
+        yield
+    except KubectlError as error:
+        if not (error.is_forbidden or error.is_rbac_denial):
+            raise
+        ask = f"Ask the person you work for to run: {get_program_name()} {command}"
+        if sentences.DENIED_TO_AGENTS in error.answer:
+            raise CountersignError(f"Agents may not run this command. {ask}") from None
+        if fetch_username(cluster).startswith("system:serviceaccount:"):
+            raise CountersignError(
+                f"{error.answer.splitlines()[-1]}\nAgents may not run this command. {ask}"
+            ) from None
+        if error.is_rbac_denial:
+            raise CountersignError(
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator for the roles in {MANUAL}operations/undo.md#let-people-on-call-undo, or to run: {get_program_name()} {command}"
+            ) from None
+        raise

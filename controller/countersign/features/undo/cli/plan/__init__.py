@@ -1,0 +1,1 @@
+"""Turns a Selection into one step for each object."""

@@ -1,0 +1,106 @@
+"""Says for `changes` whether each single change can be undone."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from enum import StrEnum
+from typing import Final
+
+from countersign.features.undo.cli.plan.objects import plan_recreation, plan_revert
+from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.rewind import Rewind, list_unreverted_fields
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.history.entry import CREATE, UPDATE
+from countersign.features.undo.history.evidence import (
+    RecordedChange,
+    select_changes_persisted_by_api_server,
+)
+from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.document import get_uid
+
+
+class UndoState(StrEnum):
+    """Whether one change can be undone. `changes -o json` prints it as `undoState`."""
+
+    POSSIBLE = "Possible"
+    PARTIAL = "Partial"
+    NEEDS_CREATED = "NeedsCreatedFlag"
+    NEEDS_REPLACE = "NeedsReplaceFlag"
+    UNDONE = "Undone"
+    UNDONE_OR_NEVER_APPLIED = "UndoneOrNeverApplied"
+    GONE = "Gone"
+    CHANGED_SINCE = "ChangedSince"
+    MAY_HOLD_DATA = "MayHoldData"
+    MAY_DELETE_DATA = "MayDeleteData"
+    WOULD_RUN_AGAIN = "WouldRunAgain"
+    IMMUTABLE = "Immutable"
+    CANNOT_SHRINK = "CannotShrink"
+    NOT_RECORDED = "NotRecorded"
+    UNREADABLE = "Unreadable"
+    IRREVERSIBLE = "Irreversible"
+    UNKNOWN = "Unknown"
+
+
+_STATES: Final = {
+    Cause.CANNOT_SHRINK: UndoState.CANNOT_SHRINK,
+    Cause.IMMUTABLE: UndoState.IMMUTABLE,
+    Cause.MAY_DELETE_DATA: UndoState.MAY_DELETE_DATA,
+    Cause.NAME_TAKEN: UndoState.NEEDS_REPLACE,
+    Cause.WOULD_RUN_AGAIN: UndoState.WOULD_RUN_AGAIN,
+}
+
+
+def assess_changes(
+    step: UndoStep, changes: Sequence[RecordedChange]
+) -> list[tuple[RecordedChange, UndoState]]:
+    """Return each stored change of a step, and whether it can be undone with the later changes."""
+    if Cause.UNREADABLE in step.causes:
+        return [(each, UndoState.UNREADABLE) for each in changes if each.selected]
+    if step.causes.isdisjoint({Cause.MALFORMED, Cause.READ_FAILED}):
+        with suppress(*MALFORMED_DATA_ERRORS):
+            rewind = Rewind(step.live)
+            stored = reversed(select_changes_persisted_by_api_server(changes, step.live))
+            return [(each, _assess(step, each, rewind)) for each in stored if each.selected]
+    return [(each, UndoState.UNKNOWN) for each in changes if each.selected]
+
+
+def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState:
+    if change.is_fully_undone:
+        return UndoState.UNDONE
+    reverted = rewind.revert(change)
+    if change.entry.operation == CREATE:
+        return _assess_creation(step, change)
+    if change.entry.lost:
+        return UndoState.NOT_RECORDED
+    if change.entry.operation == UPDATE:
+        step = step._replace(wanted=rewind.earliest.document, obstacles=())
+        return _assess_update(step, change, reverted)
+    step = plan_recreation(step, rewind)
+    if step.action is UndoAction.NOTHING:
+        return UndoState.UNDONE
+    return _find_state(step, UndoState.POSSIBLE)
+
+
+def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
+    if change.entry.uid != get_uid(step.live):
+        return UndoState.GONE
+    if step.place.qualified_resource in DATA_HOLDING_KINDS:
+        return UndoState.MAY_HOLD_DATA
+    return UndoState.NEEDS_CREATED
+
+
+def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int) -> UndoState:
+    if reverted_fields:
+        is_whole = reverted_fields == len(list_unreverted_fields(change))
+        return _find_state(plan_revert(step), UndoState.POSSIBLE if is_whole else UndoState.PARTIAL)
+    if not step.wanted:
+        return UndoState.GONE
+    if step.action is not UndoAction.NOTHING:
+        return UndoState.CHANGED_SINCE
+    if change.proven:
+        return UndoState.UNDONE
+    return UndoState.UNDONE_OR_NEVER_APPLIED
+
+
+def _find_state(step: UndoStep, otherwise: UndoState) -> UndoState:
+    return next((state for cause, state in _STATES.items() if cause in step.causes), otherwise)

@@ -1,0 +1,130 @@
+"""Decides which PVCs return, and whether each can get its old volume."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import (
+    get_release_time,
+    get_volume_name,
+    is_bound,
+    may_use_claim,
+    mounts_claim,
+)
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.kube.document import JsonObject, get_owner_uids, get_string, get_uid
+from countersign.kube.times import format_time, parse_optional_time
+
+# A volume's times have whole seconds, and come from another machine's clock than the history's.
+_CLOCK_SKEW: Final = timedelta(seconds=2)
+
+
+def find_retaining_record(
+    records: Sequence[DeletionRecord], claim: UndoStep
+) -> DeletionRecord | None:
+    """The newest record that retains the PVC's old volume."""
+    wanted = (get_volume_name(claim.wanted), claim.place.namespaced_name)
+    for record in records:
+        is_listed = any((each.name, each.claim) == wanted for each in record.volumes)
+        if is_listed and not (record.is_unused or record.is_discarded):
+            return record
+    return None
+
+
+def needs_old_volume(step: UndoStep) -> bool:
+    """Whether the step is for a deleted PVC that is not yet bound to its volume again."""
+    volume = get_volume_name(step.wanted)
+    if not (step.is_claim and volume) or step.action is UndoAction.CANNOT:
+        return False
+    is_back = get_volume_name(step.live) == volume and is_bound(step.live)
+    return step.action is UndoAction.RESTORE or (step.recreates and not is_back)
+
+
+def plan_binding(
+    step: UndoStep, records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
+) -> UndoStep:
+    """Skips a PVC that would come back empty."""
+    if not needs_old_volume(step):
+        return step
+    volume = get_volume_name(step.wanted)
+    record = find_retaining_record(records, step)
+    if volume not in volumes:
+        return step.skip(Cause.VOLUME_GONE.of(volume))
+    if record is None:
+        return step.skip(Cause.VOLUME_NOT_RETAINED.of(volume))
+    if step.writes:
+        return step
+    # Anybody may have created a PVC that waits under this name, and nobody has reviewed the
+    # deletion that released a volume.
+    is_taken = get_volume_name(step.live) or record.kind is RecordKind.RELEASED
+    if step.action is UndoAction.DIFFERS and is_taken:
+        return step.skip(Cause.CLAIM_TAKEN.of(volume, format_time(record.until)))
+    return step._replace(action=UndoAction.BIND, obstacles=())
+
+
+def find_claims_deleted_with(
+    steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
+) -> list[RecordedChange]:
+    """The retained PVCs that belonged to the steps' objects when these were deleted.
+
+    A disk that an object had dropped earlier is outdated, and its operator might prefer it.
+    """
+    deleted = [each for each in steps if each.deletions and each.wanted]
+    found = {}
+    for record, claim, volume in _list_released_claims(steps, records, volumes):
+        users = (each for each in deleted if _may_belong_to(each, claim, record))
+        if any(_was_in_use_at(volume, each.deletions[0].entry.at) for each in users):
+            found[claim.entry.place] = claim
+    return list(found.values())
+
+
+def find_claims_mounted_by(
+    steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
+) -> list[RecordedChange]:
+    """The retained PVCs without which restored pods would not start, or would start empty."""
+    restored = [each.wanted for each in steps if each.action is UndoAction.RESTORE]
+    found = {}
+    for _, claim, _ in _list_released_claims(steps, records, volumes):
+        if any(mounts_claim(each, claim.entry.place) for each in restored):
+            found[claim.entry.place] = claim
+    return list(found.values())
+
+
+def _list_released_claims(
+    steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
+) -> Iterator[tuple[DeletionRecord, RecordedChange, JsonObject]]:
+    """Yields those that have no step, the oldest first, each with its record and its volume."""
+    planned = {each.place for each in steps}
+    for record in reversed(records):
+        for claim in record.unpack_claims():
+            volume = volumes.get(get_volume_name(claim.body["object"]))
+            if volume and not is_bound(volume) and claim.entry.place not in planned:
+                yield record, claim, volume
+
+
+def _may_belong_to(step: UndoStep, claim: RecordedChange, record: DeletionRecord) -> bool:
+    if step.place.qualified_resource == "namespaces":
+        return record.kind is RecordKind.OWN_WORK and record.namespaces == [step.place.name]
+    is_owner = step.deletions[0].entry.uid in get_owner_uids(claim.body["object"])
+    return is_owner or may_use_claim(step.wanted, claim.entry.place)
+
+
+def _was_in_use_at(volume: JsonObject, time: datetime) -> bool:
+    created = parse_optional_time(get_string(volume, "metadata", "creationTimestamp")) or time
+    released = get_release_time(volume) or time
+    return created - _CLOCK_SKEW <= time <= released + _CLOCK_SKEW
+
+
+def explain_danger_to_claims(live: JsonObject, owners: set[str] | None) -> Reason | None:
+    """None if deleting the object deletes no PVC. `owners` are those of the namespace's PVCs."""
+    if owners is None:
+        return Cause.MAY_OWN_CLAIMS.of()
+    policy = get_string(live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+    if policy == "Delete":
+        return Cause.DELETES_CLAIMS.of()
+    if get_uid(live) in owners:
+        return Cause.OWNS_CLAIMS.of()
+    return None

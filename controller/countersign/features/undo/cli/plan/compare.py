@@ -1,0 +1,62 @@
+"""Compares the version that `undo` wants with the live one."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from countersign.features.undo.cli.read.claims import get_volume_name, list_ordinals
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.fields import (
+    LAST_APPLIED_ANNOTATION,
+    diff_fields,
+    format_field_path,
+    strip_metadata_and_status,
+)
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.kube.document import Json, JsonObject, get_list, get_owner_uids, get_string
+
+_ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
+
+
+def name_fields(fields: Iterable[JsonObject]) -> list[str]:
+    shown = (each for each in fields if each["path"][-1] != LAST_APPLIED_ANNOTATION)
+    return list(map(format_field_path, shown))
+
+
+def compare_with_recreated(
+    place: ObjectLocation, wanted: JsonObject, live: JsonObject
+) -> list[Json]:
+    """The fields that differ, except added labels and annotations: controllers add their own."""
+    fields = diff_fields(_normalize(place, wanted), _normalize(place, live), omit_new_values=True)
+    return [each for each in fields if "old" in each or each["path"][0] != "metadata"]
+
+
+def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
+    """The object without the fields that always differ after it is recreated."""
+    if place.qualified_resource == CLAIMS:
+        return {"spec": {"volumeName": get_volume_name(document)}}
+    made = build_restore_manifest(place, document)
+    if place.qualified_resource == "jobs.batch":
+        return strip_metadata_and_status(made)
+    if place.qualified_resource == "services":
+        for part in (made.get("spec", {}), *get_list(made, "spec", "ports")):
+            for member in _ASSIGNED_SERVICE_FIELDS:
+                part.pop(member, None)
+    return made
+
+
+def could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
+    policy = ("spec", "persistentVolumeReclaimPolicy")
+    frees_disk = get_string(wanted, *policy) == "Delete" != get_string(live, *policy)
+    gains_owner = not get_owner_uids(wanted) <= get_owner_uids(live)
+    return frees_disk or gains_owner or drops_claims(wanted, live)
+
+
+def drops_claims(wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether a StatefulSet would lose pods, and delete their PVCs."""
+    if get_string(wanted, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
+        return False
+    staying = list_ordinals(wanted)
+    running = list_ordinals(live)
+    return bool(running) and (running[0] not in staying or running[-1] not in staying)

@@ -1,0 +1,232 @@
+"""Plans the step for one object, from its recorded changes and its live version.
+
+features/undo/history/evidence.py decides which changes the API server really stored.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from countersign.features.undo.cli.plan.compare import (
+    compare_with_recreated,
+    could_revert_delete_data,
+    drops_claims,
+    name_fields,
+)
+from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookkeeping
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_volume_name
+from countersign.features.undo.history.entry import (
+    CREATE,
+    DELETE,
+    UNDO_FIELD_MANAGER,
+    UPDATE,
+    ObjectLocation,
+)
+from countersign.features.undo.history.evidence import (
+    RecordedChange,
+    select_changes_persisted_by_api_server,
+)
+from countersign.features.undo.history.fields import diff_fields, strip_metadata_and_status
+from countersign.features.undo.history.kinds import (
+    CLAIMS,
+    DATA_HOLDING_KINDS,
+    DEFINITIONS,
+    would_creation_start_backup_or_job,
+)
+from countersign.features.undo.history.manifests import list_time_to_live_keys
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, is_terminating
+
+_RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
+_REQUESTED_SIZE: Final = ["spec", "resources", "requests", "storage"]
+_RESTORE_NOTES: Final = {"jobs.batch": Cause.SUSPENDED, DEFINITIONS: Cause.WITHOUT_RESOURCES}
+
+
+def group_changes_by_object(changes: Iterable[RecordedChange]) -> list[list[RecordedChange]]:
+    """Group the changes by object name, with the oldest first in each group."""
+    found: dict[str, list[RecordedChange]] = {}
+    for change in sorted(changes, key=lambda each: each.entry.at):
+        found.setdefault(change.entry.place.display_name, []).append(change)
+    return list(found.values())
+
+
+def plan_undo(
+    changes: Iterable[RecordedChange],
+    live: Mapping[ObjectLocation, JsonObject | None],
+    errors: Mapping[ObjectLocation, str] | None = None,
+    *,
+    created: bool = False,
+    replace: bool = False,
+) -> list[UndoStep]:
+    """Plan one step for each object name, the most recently changed first.
+
+    `live` has None for an object that cannot be read. `errors` says why, unless the user lacks the
+    permission.
+    """
+    steps = []
+    groups = group_changes_by_object(changes)
+    for group in sorted(groups, key=lambda each: each[-1].entry.at, reverse=True):
+        place = group[-1].entry.place
+        found = live[place]
+        if found is not None:
+            stored = select_changes_persisted_by_api_server(group, found)
+            if selected := [each for each in stored if each.selected]:
+                steps.append(plan_undo_step(selected, found, created=created, replace=replace))
+        elif selected := [each for each in group if each.selected and not each.is_fully_undone]:
+            why = Cause.UNREADABLE.of()
+            if errors and place in errors:
+                why = Cause.READ_FAILED.of(errors[place])
+            step = UndoStep(UndoAction.STAYS, place, selected, {}, {}, [why])
+            if created or selected[0].entry.operation != CREATE:
+                step = step.skip(why)
+            steps.append(step)
+    return steps
+
+
+def plan_undo_step(
+    changes: Sequence[RecordedChange],
+    live: JsonObject,
+    *,
+    created: bool = False,
+    replace: bool = False,
+) -> UndoStep:
+    """`changes` are the object's stored changes, the oldest first.
+
+    With `created`, also delete an object that they created. With `replace`, also replace an object
+    that somebody else has created under its name.
+    """
+    place = changes[-1].entry.place
+    pending = [each for each in changes if not each.is_fully_undone]
+    deletions = [each for each in changes if each.entry.operation == DELETE]
+    step = UndoStep(UndoAction.NOTHING, place, pending, {}, live, deletions=deletions)
+    try:
+        step = _choose_action(step, created=created, replace=replace)
+    except MALFORMED_DATA_ERRORS:
+        return step.skip(Cause.MALFORMED.of())
+    if step.action is not UndoAction.NOTHING:
+        return step
+    managers = get_list(live, "metadata", "managedFields")
+    if any(get_string(each, "manager") == UNDO_FIELD_MANAGER for each in managers):
+        return step.take(UndoAction.FINISH)
+    if Cause.COPY_LOST in step.causes:
+        return step.take(UndoAction.CANNOT)
+    if step.obstacles:
+        return step.take(UndoAction.STAYS)
+    return step
+
+
+def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
+    rewind = Rewind(step.live)
+    for change in reversed(step.changes):
+        rewind.revert(change)
+    current = rewind.current.document
+    if rewind.was_deleted:
+        step = plan_recreation(step, rewind, replace=replace)
+        if step.action is not UndoAction.REPLACE and current not in ({}, step.live):
+            # Somebody else's newer object stays, but without the selected changes.
+            return plan_revert(step._replace(wanted=current), replace=replace)
+        return step
+    if rewind.is_new:
+        return _plan_removal(
+            step._replace(is_new_and_untouched=rewind.is_untouched), created=created
+        )
+    if step.live:
+        return plan_revert(_aim_at(step, rewind.current), replace=replace)
+    operations = [each.entry.operation for each in step.changes]
+    if operations[:1] == [UPDATE] and operations[-1] != DELETE:
+        return step.skip(Cause.NOT_FOUND.of(), action=UndoAction.STAYS)
+    return step
+
+
+def _aim_at(step: UndoStep, version: Version) -> UndoStep:
+    conflicts = version.list_conflicts()
+    obstacles = []
+    if conflicts:
+        obstacles.append(Cause.CHANGED_SINCE.of(conflicts))
+    if version.lost:
+        obstacles.append(Cause.COPY_LOST.of(version.lost))
+    return step._replace(wanted=version.document, obstacles=obstacles, open_fields=conflicts)
+
+
+def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
+    fields = diff_fields(step.wanted, step.live, omit_new_values=True)
+    # Reverting a rollout restart would restart the pods again.
+    if all(is_bookkeeping(each) or each["path"][-1] == _RESTARTED_AT for each in fields):
+        return step.take(UndoAction.NOTHING)
+    names = name_fields(fields)
+    paths = [each["path"] for each in fields]
+    notes = [Cause.FIELDS.of(names)]
+    if could_revert_delete_data(step.wanted, step.live):
+        return step.skip(Cause.MAY_DELETE_DATA.of(names))
+    if step.live.get("immutable") is True and any(path[0] != "metadata" for path in paths):
+        if replace:
+            return step.take(UndoAction.REPLACE, *notes)
+        return step.skip(Cause.IMMUTABLE.of())
+    if step.is_claim and _REQUESTED_SIZE in paths:
+        return step.skip(Cause.CANNOT_SHRINK.of())
+    if get_string(step.live, "spec", "type") == "LoadBalancer" and ["spec", "type"] in paths:
+        notes.append(Cause.RELEASES_ADDRESS.of())
+    return step.take(UndoAction.REVERT, *notes)
+
+
+def _plan_removal(step: UndoStep, *, created: bool) -> UndoStep:
+    if step.place.qualified_resource in DATA_HOLDING_KINDS:
+        why = Cause.NEW_WITH_DATA
+    elif not created:
+        why = Cause.NEW
+    elif not step.is_new_and_untouched:
+        why = Cause.NEW_AND_CHANGED
+    else:
+        return step.take(UndoAction.DELETE, Cause.DELETES_DEPENDENTS.of())
+    if created:
+        return step.skip(why.of(), action=UndoAction.STAYS)
+    return step.take(UndoAction.STAYS, why.of())
+
+
+def plan_recreation(step: UndoStep, rewind: Rewind, *, replace: bool = False) -> UndoStep:
+    step = _aim_at(step, rewind.earliest)
+    if would_creation_start_backup_or_job(step.place):
+        step = step._replace(obstacles=())
+        if step.live:
+            return step.take(UndoAction.NOTHING)
+        return step.take(UndoAction.STAYS, Cause.WOULD_RUN_AGAIN.of())
+    if not step.wanted:
+        return step.take(UndoAction.CANNOT)
+    if step.live and not is_terminating(step.live):
+        return _plan_replacement(step, rewind, replace=replace)
+    if keys := list_time_to_live_keys(step.place, step.wanted):
+        return step.take(UndoAction.RESTORE, Cause.WITHOUT_TIME_TO_LIVE.of(keys))
+    if note := _RESTORE_NOTES.get(step.place.qualified_resource):
+        return step.take(UndoAction.RESTORE, note.of())
+    return step.take(UndoAction.RESTORE)
+
+
+def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoStep:
+    """A newer object has the name of the deleted one."""
+    kind = step.place.qualified_resource
+    names = name_fields(compare_with_recreated(step.place, step.wanted, step.live))
+    if not names or kind == "namespaces" or (step.is_claim and not get_volume_name(step.wanted)):
+        return step.take(UndoAction.NOTHING)
+    # A controller can regenerate the objects that it owns, but not a password or a volume.
+    is_derived = _has_controller(step.wanted) and _has_controller(step.live) and not rewind.is_new
+    if is_derived and kind not in ("secrets", CLAIMS) and not replace:
+        return step.take(UndoAction.NOTHING)
+    is_agents = rewind.is_untouched and kind not in (*DATA_HOLDING_KINDS, "jobs.batch")
+    if not (is_agents or _is_bare_default_account(step) or (replace and step.place.namespace)):
+        return step.skip(Cause.NAME_TAKEN.of(names), action=UndoAction.DIFFERS)
+    if drops_claims(step.wanted, step.live):
+        return step.skip(Cause.MAY_DELETE_DATA.of(names))
+    return step.take(UndoAction.REPLACE, Cause.FIELDS.of(names))
+
+
+def _has_controller(document: JsonObject) -> bool:
+    return any(each.get("controller") for each in get_list(document, "metadata", "ownerReferences"))
+
+
+def _is_bare_default_account(step: UndoStep) -> bool:
+    """Kubernetes recreates the ServiceAccount `default` at once, without what people had added."""
+    if (step.place.qualified_resource, step.place.name) != ("serviceaccounts", "default"):
+        return False
+    annotations = get_mapping(step.live, "metadata", "annotations")
+    return not annotations and not strip_metadata_and_status(step.live)

@@ -1,0 +1,199 @@
+"""Builds the plan for a Selection. The functions raise CountersignError."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from functools import cache, partial
+from typing import Final, NamedTuple
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.claims import (
+    explain_danger_to_claims,
+    find_claims_deleted_with,
+    find_claims_mounted_by,
+    needs_old_volume,
+    plan_binding,
+)
+from countersign.features.undo.cli.plan.helm import (
+    adjust_steps_for_release,
+    find_helm_upgrades,
+    identify_release,
+    parse_record_name,
+    select_new_records,
+    skip_reinstalled_releases,
+)
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_volume_name
+from countersign.features.undo.cli.read.dependents import find_owners_of_claims
+from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, is_name_of_object
+from countersign.features.undo.cli.read.live import (
+    list_all_pages,
+    read_volumes,
+    try_reading_live_objects,
+)
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.inventory import (
+    find_objects_missing_from_history,
+    parse_inventory,
+)
+from countersign.kube.document import JsonObject
+from countersign.kube.errors import CountersignError
+
+_LONGEST_UPGRADE: Final = timedelta(days=1)
+
+
+class Plan(NamedTuple):
+    steps: Sequence[UndoStep]
+    records: Sequence[DeletionRecord]
+    """The deletions whose approvals end, and whose volumes the operator frees."""
+
+    @property
+    def has_work(self) -> bool:
+        return bool(self.records) or any(each.writes for each in self.steps)
+
+    @property
+    def namespaces(self) -> list[ObjectLocation]:
+        """The namespaces into which something is restored."""
+        names = {each.place.effective_namespace for each in self.steps if each.writes}
+        names.update(*(each.namespaces for each in self.records))
+        return [ObjectLocation("", "v1", "namespaces", "", name) for name in sorted(names) if name]
+
+
+def build_plan(context: Context, selection: Selection) -> Plan:
+    steps = _plan_steps(context, selection.changes)
+    if selection.subject is Subject.CHANGES:
+        steps = _widen_to_helm_upgrades(context, steps)
+    steps += _plan_unrecorded_objects(context.cluster, selection)
+    steps = _add_claims(context, steps)
+    steps = _add_namespaces(context, steps)
+    steps = _leave_out(steps, context.options.without)
+    for index, step in enumerate(steps):
+        if step.place in selection.unfinished:
+            steps[index] = step.skip(Cause.ERROR.of(selection.unfinished[step.place]))
+    if selection.subject is Subject.DELETION:
+        return Plan(steps, selection.records)
+    undone = [change.entry for step in steps if step.writes for change in step.changes]
+    return Plan(steps, [each for each in selection.records if any(map(each.includes, undone))])
+
+
+def _plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
+    cluster = context.cluster
+    options = context.options
+    live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
+    steps = plan_undo(changes, *live, created=options.created, replace=options.replace)
+    steps = list(map(identify_release, steps))
+    for record in {each.release: each for each in select_new_records(steps)}.values():
+        steps = adjust_steps_for_release(steps, record, _list_release_records(cluster, record))
+    steps = skip_reinstalled_releases(steps)
+    find_owners = cache(partial(find_owners_of_claims, cluster))
+    for index, step in enumerate(steps):
+        if step.action is not UndoAction.DELETE:
+            continue
+        if danger := explain_danger_to_claims(step.live, find_owners(step.place.namespace)):
+            steps[index] = step.skip(danger, action=UndoAction.STAYS)
+    return steps
+
+
+def _list_release_records(cluster: KubectlClient, record: UndoStep) -> list[JsonObject] | None:
+    """None if they cannot be read."""
+    if record.causes & {Cause.UNREADABLE, Cause.READ_FAILED, Cause.MALFORMED}:
+        return None
+    selector = f"owner=helm,name={record.release.partition('/')[2]}"
+    try:
+        return list(list_all_pages(cluster, record.place.collection_path, selector))
+    except KubectlError:
+        return None
+
+
+def _widen_to_helm_upgrades(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """Widens a selection that covers only part of a Helm upgrade to the whole upgrade.
+
+    It also adds changes that `--since` and `-n` exclude. Otherwise Helm's release records and the
+    objects would disagree.
+    """
+    store = context.history
+    selected: dict[str, set[str]] = {}
+    times = []
+    for step in (each for each in steps if each.release):
+        for change in step.changes:
+            selected.setdefault(step.release, set()).add(change.entry.name)
+            times.append(change.entry.at)
+    if not selected:
+        return list(steps)
+    listed = store.list_entries(HistoryFilter(since=min(times) - _LONGEST_UPGRADE))
+    entries = [each for each in listed if not store.get_entry_label(each, LABEL_RUN)]
+    record_changes = store.load_entry_bodies(
+        [each for each in entries if parse_record_name(each.place)[0] in selected]
+    )
+    names = set[str]().union(*selected.values())
+    records = set()
+    more = set()
+    for record, during in find_helm_upgrades(record_changes, entries):
+        if not during.isdisjoint(selected[parse_record_name(record)[0]]):
+            records.add(record)
+            more |= during - names
+    if not more:
+        return list(steps)
+    names |= more
+    entries = [each for each in listed if each.name in names]
+    wider = _plan_steps(context, store.load_all_changes_of_same_objects(entries))
+    releases = {each.release for each in wider if each.revision and each.place in records}
+    of_releases = [each for each in wider if each.release in releases]
+    places = {each.place for each in of_releases}
+    return [*of_releases, *(each for each in steps if each.place not in places)]
+
+
+def _plan_unrecorded_objects(cluster: KubectlClient, selection: Selection) -> list[UndoStep]:
+    """Steps for the missing objects that approved deletions covered, but that the history lacks."""
+    seen = [each for record in selection.records for each in parse_inventory(record.inventory)]
+    missing = find_objects_missing_from_history(seen, (each.entry for each in selection.changes))
+    known = {each.entry.place for each in selection.changes if each.selected}
+    live = try_reading_live_objects(cluster, {each.place for each in missing} - known)
+    return [
+        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[Cause.NO_COPY.of()])
+        for place, found in live.found.items()
+        if not found
+    ]
+
+
+def _add_claims(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
+    records = context.records
+    names = [get_volume_name(each.wanted) for each in steps if needs_old_volume(each)]
+    names += [name for each in records for name in each.volume_names]
+    volumes = read_volumes(context.cluster, names)
+    steps = [*steps, *_plan_steps(context, find_claims_deleted_with(steps, records, volumes))]
+    steps += _plan_if_missing(context, find_claims_mounted_by(steps, records, volumes))
+    return [plan_binding(each, records, volumes) for each in steps]
+
+
+def _add_namespaces(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """Adds the missing namespaces that were saved with the PVCs, each as it was last."""
+    volumes = {get_volume_name(each.wanted) for each in steps if needs_old_volume(each)}
+    planned = {each.place for each in steps}
+    saved = {}
+    for record in reversed(context.records):
+        change = record.unpack_namespace()
+        if change and change.entry.place not in planned and volumes & set(record.volume_names):
+            saved[change.entry.place] = change
+    return [*_plan_if_missing(context, list(saved.values())), *steps]
+
+
+def _plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
+    return [each for each in _plan_steps(context, changes) if each.action is UndoAction.RESTORE]
+
+
+def _leave_out(steps: Sequence[UndoStep], names: Sequence[str]) -> list[UndoStep]:
+    excepted = set()
+    for name in names:
+        matching = {each.place for each in steps if is_name_of_object(name, each.place)}
+        if not matching:
+            raise CountersignError(
+                f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: the plan without --except lists the objects."
+            )
+        excepted |= matching
+    return [each for each in steps if each.place not in excepted]

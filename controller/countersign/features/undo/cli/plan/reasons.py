@@ -1,0 +1,114 @@
+"""Why a step is taken, or why it falls short.
+
+Code compares causes. Only `describe_reasons` makes sentences, when they are printed.
+"""
+
+from collections.abc import Iterable, Sequence
+from enum import Enum, unique
+from typing import Final, NamedTuple
+
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 5
+
+
+@unique
+class Cause(Enum):
+    """Each value is the template of a sentence."""
+
+    # What a step does
+    FIELDS = "{0}"
+    RELEASES_ADDRESS = "this releases the address of its load balancer"
+    DELETES_DEPENDENTS = "also deletes the objects that it owns"
+    SUSPENDED = "restored as suspended, so that it does not run again"
+    WITHOUT_RESOURCES = "without its custom resources"
+    WITHOUT_TIME_TO_LIVE = "without {}, so that no cleaner deletes it again"
+    WOULD_RUN_AGAIN = "not recreated, because it would run a second time"
+    # New objects
+    NEW = "it is new. To delete it, add --created"
+    NEW_WITH_DATA = (
+        "it is new, but may contain other people's data. Delete it yourself if you are sure"
+    )
+    NEW_AND_CHANGED = "it is new, but may have been changed since. Check it, and delete it yourself"
+    DELETES_CLAIMS = "deleting it would delete its PVCs. Set its spec.persistentVolumeClaimRetentionPolicy.whenDeleted to Retain first"
+    OWNS_CLAIMS = "deleting it would delete its PVCs. Delete it yourself if you are sure"
+    MAY_OWN_CLAIMS = (
+        "undo cannot read which PVCs would be deleted with it. Delete it yourself if you are sure"
+    )
+    # Conflicts
+    CHANGED_SINCE = "these fields do not have the values that the selected changes gave them, so they are not reverted: {}. Check their current values yourself"
+    NAME_TAKEN = (
+        "a newer object has its name and differs in {}. To save and replace it, add --replace"
+    )
+    NOT_FOUND = "it was not found, and the selected changes do not include its deletion. If `changes` lists none either, recreate it from your own manifests"
+    MAY_DELETE_DATA = "Kubernetes could delete data if this were reverted: {}"
+    IMMUTABLE = "it is immutable. To save it, delete it and create it again, add --replace"
+    IMMUTABLE_FIELDS = "a newer object has this name, and its immutable fields differ. To delete it and restore the original, run the same command with --replace"
+    CANNOT_SHRINK = "a volume cannot shrink"
+    NAMESPACE_RECREATED = (
+        "its namespace has been created again. To restore into it, add --into-existing"
+    )
+    PRIVILEGED = "it is privileged. If its previous version is legitimate, add --privileged"
+    # Missing knowledge
+    COPY_LOST = "its previous version is not available: {}"
+    NO_COPY = "the history has no copy of it. Unless it still exists, recreate it from your own manifests or backups"
+    MALFORMED = (
+        "its contents or its history entries are malformed. Restore it from your own manifests"
+    )
+    UNREADABLE = "you may not read it, but a cluster administrator can"
+    READ_FAILED = "it cannot be read: {}"
+    # Helm
+    NEW_IN_RELEASE = "it is new in the Helm release {}"
+    NEW_IN_RELEASE_WITH_DATA = "it is new, but may hold data. To delete it, add --created"
+    RELEASE_UNREADABLE = "the records of the Helm release {} cannot be read"
+    LATER_REVISION = (
+        "the Helm release {} has a later revision, which is not among the selected changes"
+    )
+    NEEDS_ROLLBACK = (
+        "ask somebody with Helm access to that namespace to run: helm rollback {} {} -n {}"
+    )
+    REINSTALLED = (
+        "its Helm release has been installed again. To save and replace that release, add --replace"
+    )
+    UPGRADE_SKIPPED = "another object of its Helm upgrade is skipped"
+    # Volumes
+    VOLUME_GONE = "its PersistentVolume {} no longer exists. Unless your storage system still has the disk, restore the data from your own backups"
+    VOLUME_NOT_RETAINED = "its PersistentVolume {} exists, but Countersign does not retain it for this PVC. Create a PVC and bind it to that volume yourself"
+    CLAIM_TAKEN = "a newer PVC has this name. The original volume {} is retained until {}. To switch the PVC to the original volume, run the same command with --replace"
+    BOUND_ELSEWHERE = "the PVC was bound to a new volume first. To switch the PVC to the original volume, run the same command with --replace"
+    # Writing
+    ERROR = "{}"
+    FORBIDDEN = "{}. Ask a cluster administrator to run the same command"
+    NOT_SAVED = "its current contents cannot be saved first: {}. Copy them yourself if you need them, then run the same command with --accept-loss, which loses them permanently"
+    DEPENDENTS_UNKNOWN = "what would be deleted with it cannot be listed and saved: {}. To replace it anyway, add --accept-loss"
+    NOT_REPLACED = "replacing it would delete {}"
+    STILL_TERMINATING = "it is still terminating after two minutes. Remove what blocks its deletion, then run the same command again"
+    NO_NAMESPACE = "its namespace could not be created"
+    NO_DATA = "it would start without the data of PVC {}. Fix the error for that PVC above, then run the same command again"
+    UNRESTRICTED = "its pods would start without {}. Fix the error for that object above, or skip it with --except"
+    UNFINISHED = "it exists, but its controller will not manage it yet: {}"
+    # Reading back
+    NOT_VERIFIED = (
+        "you do not have permission to read it. Ask a cluster administrator to run the same command"
+    )
+    STILL_EXISTS = "it still exists after its deletion. Run the same command again"
+    MUTATED = "it differs from its previous version after it was written. If a controller or an admission webhook changes it, fix it there"
+    STILL_DIFFERS = "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"
+
+    def of(self, *details: str | Sequence[str]) -> "Reason":
+        return Reason(self, details)
+
+
+class Reason(NamedTuple):
+    cause: Cause
+    details: tuple[str | Sequence[str], ...]
+
+
+def describe_reasons(reasons: Iterable[Reason]) -> str:
+    return "; ".join(each.cause.value.format(*map(_format, each.details)) for each in reasons)
+
+
+def _format(detail: str | Sequence[str]) -> str:
+    if isinstance(detail, str):
+        return detail.removesuffix(".")
+    return format_truncated_list(detail, _MAX_LISTED)

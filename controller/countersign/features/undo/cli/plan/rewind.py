@@ -1,0 +1,133 @@
+"""Reverts the changes of one object name in memory, the latest first."""
+
+from copy import deepcopy
+from typing import Final
+
+from countersign.features.undo.history.entry import CREATE, UPDATE
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.fields import (
+    LAST_APPLIED_ANNOTATION,
+    format_field_path,
+    has_value_from_before_change,
+    is_item_renamed_and_not_revertible,
+    matches_digest,
+    revert_field,
+    rewind_old_value,
+    split_list_change_into_items,
+    strip_metadata_and_status,
+)
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
+
+_BOOKKEEPING: Final = (
+    LAST_APPLIED_ANNOTATION,
+    "deployment.kubernetes.io/revision",
+    "deprecated.daemonset.template.generation",
+)
+_BUILT_IN_MANAGERS: Final = (
+    "clusterrole-aggregation-controller",
+    "kube-controller-manager",
+    "kube-scheduler",
+)
+
+
+def is_bookkeeping(field: JsonObject) -> bool:
+    """Whether it is an annotation that Kubernetes or kubectl rewrites with other changes."""
+    return field["path"][-2:-1] == ["annotations"] and field["path"][-1] in _BOOKKEEPING
+
+
+def list_unreverted_fields(change: RecordedChange) -> list[JsonObject]:
+    return [
+        each
+        for whole in get_list(change.body, "fields")
+        for each in split_list_change_into_items(whole)
+        if not change.undone or format_field_path(each) in change.open_fields
+    ]
+
+
+class Version:
+    """One object, from its creation to its deletion. `document` is empty if there is none."""
+
+    def __init__(self, document: JsonObject, lost: str = "") -> None:
+        self.document: Json = deepcopy(dict(document))
+        self.lost = lost
+        # The fields that could not be reverted, by name, each with its value before all changes.
+        self._failed: dict[str, JsonObject] = {}
+
+    def revert_update(self, change: RecordedChange) -> int:
+        """Returns how many fields were reverted."""
+        self.lost = self.lost or change.why_lost
+        if not self.document:
+            return 0
+        reverted = 0
+        fields = list_unreverted_fields(change)
+        for field in fields:
+            name = format_field_path(field)
+            self._failed = {
+                key: rewind_old_value(each, field) for key, each in self._failed.items()
+            }
+            if is_item_renamed_and_not_revertible(self.document, field, fields, self._failed):
+                self._failed[name] = field
+            # Once somebody else has written a field, its older changes are not reverted either.
+            elif name not in self._failed and revert_field(self.document, field):
+                reverted += 1
+            elif change.proven or not has_value_from_before_change(self.document, field):
+                self._failed[name] = field
+        return reverted
+
+    def list_conflicts(self) -> list[str]:
+        """The fields that have neither their old values nor those that the changes wrote."""
+        return sorted(
+            name
+            for name, field in self._failed.items()
+            if not has_value_from_before_change(self.document, field)
+            and not is_bookkeeping(field)
+            and not self._is_managed_by_kubernetes(field)
+        )
+
+    def _is_managed_by_kubernetes(self, field: JsonObject) -> bool:
+        """True for the replicas that an autoscaler has set, for example."""
+        *parents, last = (f"f:{step}" for step in field["path"])
+        return any(
+            get_mapping(each, "fieldsV1", *parents).get(last) == {}
+            for each in get_list(self.document, "metadata", "managedFields")
+            if get_string(each, "manager") in _BUILT_IN_MANAGERS
+        )
+
+
+class Rewind:
+    """`current` is the live object without the changes, and `earliest` what had the name first.
+
+    `is_new` means that the changes created the live object, and `is_untouched` that nobody else
+    has changed it since. `was_deleted` means that they deleted `earliest`.
+    """
+
+    def __init__(self, live: JsonObject) -> None:
+        self._live_uid = get_uid(live)
+        self.current = Version(live)
+        self.earliest = self.current
+        self.is_new = False
+        self.is_untouched = False
+        self.was_deleted = False
+
+    def revert(self, change: RecordedChange) -> int:
+        """Returns how many fields were reverted."""
+        if change.entry.operation == UPDATE:
+            return self.earliest.revert_update(change)
+        if change.entry.operation == CREATE:
+            self._revert_creation(change)
+        # If somebody else recreated the object between two deletions, their version is newer.
+        elif not (self.was_deleted and self.earliest.document):
+            self.earliest = Version(get_mapping(change.body, "object"), change.why_lost)
+            self.was_deleted = True
+        return 0
+
+    def _revert_creation(self, change: RecordedChange) -> None:
+        document = self.earliest.document
+        if change.entry.uid == self._live_uid and not self.was_deleted:
+            digest = get_string(change.body, "digest")
+            self.is_new = True
+            self.is_untouched = matches_digest(strip_metadata_and_status(document), digest)
+            self.current = Version({})
+        if change.entry.uid == get_uid(document) or not document:
+            self.earliest = Version({})
+            self.was_deleted = False

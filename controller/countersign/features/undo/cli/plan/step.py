@@ -1,0 +1,74 @@
+"""What `undo` does to one object."""
+
+from collections.abc import Sequence
+from enum import Enum
+from typing import Final, NamedTuple
+
+from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.kube.document import JsonObject, get_uid
+
+
+class UndoAction(Enum):
+    """The values are what the plan shows."""
+
+    RESTORE = "restore"
+    REVERT = "revert"
+    REPLACE = "replace"
+    BIND = "bind"  # a PVC has this name, and waits for a volume
+    FINISH = "resume restore"  # an interrupted undo has already written the object
+    DELETE = "delete"
+    STAYS = "skip"
+    DIFFERS = "name conflict"  # somebody else's object now has this name
+    CANNOT = "cannot undo"
+    NOTHING = "nothing"
+
+
+_READ_ONLY: Final = (UndoAction.STAYS, UndoAction.DIFFERS, UndoAction.CANNOT, UndoAction.NOTHING)
+
+
+class UndoStep(NamedTuple):
+    action: UndoAction
+    place: ObjectLocation
+    changes: Sequence[RecordedChange]
+    """The selected changes that were stored and are not undone yet, the oldest first."""
+    wanted: JsonObject
+    """The object as it was before the changes; empty if there was none."""
+    live: JsonObject
+    notes: Sequence[Reason] = ()
+    obstacles: Sequence[Reason] = ()
+    """Why the object will not be as before. Any obstacle makes `undo` exit with 1."""
+    open_fields: Sequence[str] = ()
+    """The fields that cannot be reverted."""
+    deletions: Sequence[RecordedChange] = ()
+    """The selected deletions that were stored, including those that an earlier run has undone."""
+    is_new_and_untouched: bool = False
+    release: str = ""
+    """The object's Helm release, as NAMESPACE/NAME."""
+    revision: int = 0
+    """Set if the object is one of that release's records."""
+
+    @property
+    def writes(self) -> bool:
+        return self.action not in _READ_ONLY
+
+    @property
+    def is_claim(self) -> bool:
+        return self.place.qualified_resource == CLAIMS
+
+    @property
+    def recreates(self) -> bool:
+        """Whether it concerns a deleted object, rather than fields of the live one."""
+        return not get_uid(self.live) or get_uid(self.wanted) != get_uid(self.live)
+
+    @property
+    def causes(self) -> set[Cause]:
+        return {each.cause for each in (*self.notes, *self.obstacles)}
+
+    def take(self, action: UndoAction, *notes: Reason) -> "UndoStep":
+        return self._replace(action=action, notes=notes)
+
+    def skip(self, *obstacles: Reason, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
+        return self._replace(action=action, notes=(), obstacles=obstacles)

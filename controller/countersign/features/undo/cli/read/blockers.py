@@ -1,0 +1,50 @@
+"""Finds out why Kubernetes does not finish a deletion."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.read.claims import mounts_claim
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_name,
+    get_namespace,
+    get_string,
+    is_terminating,
+)
+
+
+def list_blocking_pods(cluster: KubectlClient, claim: ObjectLocation) -> list[str]:
+    """A pod that has no node yet does not block a PVC. Raises KubectlError."""
+    pods = list_all_pages(cluster, claim._replace(resource="pods").collection_path)
+    mounting = (each for each in pods if mounts_claim(each, claim) and not is_terminating(each))
+    return [get_name(each) for each in mounting if get_string(each, "spec", "nodeName")]
+
+
+def explain_blocked_deletions(
+    cluster: KubectlClient, documents: Iterable[JsonObject]
+) -> Iterator[str]:
+    """Yields a line for each thing that keeps one of the objects terminating."""
+    for document in filter(is_terminating, documents):
+        kind = get_string(document, "kind")
+        name = get_name(document)
+        namespace = get_namespace(document)
+        if kind == "Namespace":
+            for condition in get_list(document, "status", "conditions"):
+                if get_string(condition, "status") == "True":
+                    yield f"Namespace {name} is still terminating: {get_string(condition, 'message')}"
+        pods = []
+        if kind == "PersistentVolumeClaim":
+            with suppress(KubectlError):
+                pods = list_blocking_pods(
+                    cluster, ObjectLocation("", "v1", CLAIMS, namespace, name)
+                )
+        for pod in pods:
+            yield f"Pod {pod} still uses PVC {name}. To continue, run in another terminal: kubectl -n {namespace} delete pod {pod}"
+        finalizers = get_list(document, "metadata", "finalizers")
+        if finalizers and not pods:
+            yield f"{kind} {name} is waiting for its finalizers: {', '.join(finalizers)}"

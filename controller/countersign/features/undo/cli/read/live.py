@@ -1,0 +1,191 @@
+"""Reads objects as they are now, with the caller's own permissions."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+from urllib.parse import urlencode
+
+from countersign.api.names import LABEL_KEPT
+from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects, run_concurrently
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_name,
+    get_namespace,
+    get_string,
+    parse_json,
+)
+
+_PAGE_SIZE: Final = 500
+_MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
+# kubectl sends one request per name, and only five per second. For more names than this, listing
+# and filtering is faster.
+_MAX_NAMED_GETS: Final = 10
+# The API server's 404 for a path that it does not serve. For a missing object, it names the object.
+_NOT_SERVED: Final = "the server could not find the requested resource"
+
+
+class LiveObjects(NamedTuple):
+    """The objects that were read from the cluster, and the errors of the reads that failed.
+
+    `found` has each object: empty if it does not exist, and None if it cannot be read. `errors`
+    says why it cannot be read, unless the user lacks the permission.
+    """
+
+    found: Mapping[ObjectLocation, JsonObject | None]
+    errors: Mapping[ObjectLocation, str]
+
+
+def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
+    """Returns an empty dict if the object or its kind does not exist. Raises KubectlError."""
+    try:
+        found: JsonObject = cluster.send_raw_request("get", path)
+    except KubectlError as error:
+        if error.is_not_found:
+            return {}
+        raise
+    return found
+
+
+def list_all_pages(
+    cluster: KubectlClient, collection_path: str, selector: str = ""
+) -> Iterator[JsonObject]:
+    """Yields nothing if the kind does not exist. Raises KubectlError."""
+    try:
+        yield from _list_served_kind(cluster, collection_path, selector)
+    except KubectlError as error:
+        if not error.is_not_found:
+            raise
+
+
+def _list_served_kind(cluster: KubectlClient, path: str, selector: str) -> Iterator[JsonObject]:
+    following = ""
+    while True:
+        query = urlencode({"labelSelector": selector, "limit": _PAGE_SIZE, "continue": following})
+        page = cluster.send_raw_request("get", f"{path}?{query}")
+        head = {
+            "apiVersion": get_string(page, "apiVersion"),
+            "kind": get_string(page, "kind").removesuffix("List"),
+        }
+        yield from ({**head, **each} for each in get_list(page, "items"))
+        if not (following := get_string(page, "metadata", "continue")):
+            return
+
+
+def read_live_objects(
+    cluster: KubectlClient, places: Iterable[ObjectLocation]
+) -> Mapping[ObjectLocation, JsonObject | None]:
+    """Returns each object: empty if it does not exist, and None if the user may not read it.
+
+    Raises KubectlError if a read fails for another reason.
+    """
+    live = try_reading_live_objects(cluster, places)
+    for place, error in live.errors.items():
+        raise KubectlError(f"Cannot read {place.display_name}: {error}")
+    return live.found
+
+
+def try_reading_live_objects(
+    cluster: KubectlClient, places: Iterable[ObjectLocation]
+) -> LiveObjects:
+    """A kind that cannot be read does not affect the others."""
+    kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
+    for place in places:
+        by_namespace = kinds.setdefault(place._replace(namespace="", name=""), {})
+        by_namespace.setdefault(place.namespace, set()).add(place)
+    calls = []
+    for kind, by_namespace in kinds.items():
+        collections = by_namespace
+        if len(by_namespace) > _MAX_NAMESPACED_LISTS:
+            collections = {"": set[ObjectLocation]().union(*by_namespace.values())}
+        for namespace, wanted in collections.items():
+            collection = kind._replace(namespace=namespace)
+            calls.append(partial(_try_reading_collection, cluster, collection, wanted))
+    found: dict[ObjectLocation, JsonObject | None] = {}
+    errors: dict[ObjectLocation, str] = {}
+    for part in run_concurrently(*calls):
+        found |= part.found
+        errors |= part.errors
+    return LiveObjects(found, errors)
+
+
+def _try_reading_collection(
+    cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
+) -> LiveObjects:
+    try:
+        documents = _read_collection(cluster, collection, wanted)
+    except KubectlError as error:
+        if error.is_forbidden:
+            return LiveObjects(dict.fromkeys(wanted), {})
+        return LiveObjects(
+            dict.fromkeys(wanted), dict.fromkeys(wanted, " ".join(str(error).split()))
+        )
+    by_name = {(get_namespace(each), get_name(each)): each for each in documents}
+    return LiveObjects({each: by_name.get((each.namespace, each.name), {}) for each in wanted}, {})
+
+
+def _read_collection(
+    cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
+) -> list[JsonObject]:
+    try:
+        if len(wanted) == 1:
+            return [cluster.send_raw_request("get", min(wanted).api_path)]
+        return list(_list_served_kind(cluster, collection.collection_path, ""))
+    except KubectlError as error:
+        if not error.is_not_found:
+            raise
+        if collection.group and _NOT_SERVED in error.answer:
+            _check_no_other_version_is_served(cluster, collection)
+    return []
+
+
+def _check_no_other_version_is_served(cluster: KubectlClient, kind: ObjectLocation) -> None:
+    """Raises KubectlError if the objects may still exist, in a version that the history lacks."""
+    for served in get_list(get_object_or_empty(cluster, f"/apis/{kind.group}"), "versions"):
+        version = get_string(served, "version")
+        resources = get_list(
+            get_object_or_empty(cluster, f"/apis/{kind.group}/{version}"), "resources"
+        )
+        if version != kind.version and any(each["name"] == kind.resource for each in resources):
+            raise KubectlError(
+                f"the history has it in the version {kind.version}, but the API server serves {version}. Apply what `changes` shows with kubectl"
+            )
+
+
+def get_existing_objects(
+    cluster: KubectlClient, resource: str, names: Iterable[str], namespace: str = ""
+) -> Sequence[JsonObject]:
+    """Gets the named objects, and omits those that do not exist. Raises KubectlError."""
+    names = dict.fromkeys(names)
+    if not names:  # Without names, kubectl would list all objects
+        return ()
+    place = [f"--namespace={namespace}"] if namespace else []
+    try:
+        if len(names) > _MAX_NAMED_GETS:
+            return [
+                each for each in list_objects(cluster, resource, *place) if get_name(each) in names
+            ]
+        answer = cluster.run_text(
+            "get", resource, *names, *place, "--ignore-not-found", "-o", "json"
+        )
+    except KubectlError as error:
+        if "the server doesn't have a resource type" in error.answer:
+            return ()
+        raise
+    found = parse_json(answer) if answer.strip() else {"items": []}
+    return get_list(found, "items") if "items" in found else [found]
+
+
+def read_volumes(cluster: KubectlClient, names: Iterable[str]) -> Mapping[str, JsonObject]:
+    """The PersistentVolumes that exist, by name. Raises KubectlError."""
+    found = get_existing_objects(cluster, "persistentvolumes", filter(None, names))
+    return {get_name(each): each for each in found}
+
+
+def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
+    """The volumes that have the label, whichever reason retains them."""
+    return {
+        get_name(each): each
+        for each in list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}")
+    }

@@ -1,0 +1,53 @@
+"""Finds who approved the changes that `undo` would reverse, so that nobody does it unknowingly."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient, list_if_allowed
+from countersign.cli.request_names import CHANGE_REQUESTS
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.history.entry import UPDATE, HistoryEntry
+from countersign.presentation.request_view import RequestView, parse_change_request_view
+
+_EXECUTED_WITHIN: Final = timedelta(days=1)
+"""Any update this soon after the approval may be the approved change.
+
+A change request's status does not say when its change was made.
+"""
+
+
+def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
+    """Empty for somebody who may not list them. Raises KubectlError."""
+    found = list_if_allowed(cluster, CHANGE_REQUESTS, "--field-selector=status.outcome=Executed")
+    return list(map(parse_change_request_view, found or ()))
+
+
+def describe_who_approved_changes(
+    history_entries: Sequence[HistoryEntry],
+    deletion_records: Sequence[DeletionRecord],
+    change_requests: Sequence[RequestView],
+) -> str:
+    """`history_entries`: the changes of one object. Empty if no approval of them is known."""
+    for record in deletion_records:
+        if record.signers and any(map(record.includes, history_entries)):
+            return f"{', '.join(record.signers)} approved its deletion"
+    for request in change_requests:
+        if any(_may_have_approved_entry(request, entry) for entry in history_entries):
+            return f"may reverse what {', '.join(request.approvers)} approved in {request.name}"
+    return ""
+
+
+def _may_have_approved_entry(request: RequestView, entry: HistoryEntry) -> bool:
+    """An entry does not name its approval, so another update in the same period also matches."""
+    target = request.target
+    place = entry.place
+    approved_at = max((each.at for each in request.approvals if each.at), default=None)
+    return (
+        entry.operation == UPDATE
+        and entry.username == request.requester.username
+        and (target.kind, target.namespace, target.name)
+        == (place.qualified_resource, place.namespace, place.name)
+        and approved_at is not None
+        and approved_at <= entry.at <= approved_at + _EXECUTED_WITHIN
+    )

@@ -1,0 +1,74 @@
+"""Prints the result of `undo`, and what is left to do."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from countersign.api.names import MANUAL
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, style_green, style_yellow
+from countersign.features.undo.cli.plan.reasons import describe_reasons
+from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.verify.gaps import Gaps
+from countersign.features.undo.cli.verify.steps import Outcome
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.words import format_truncated_list
+
+
+class Result(NamedTuple):
+    outcomes: Sequence[Outcome]
+    gaps: Gaps
+    restarts: Sequence[ObjectLocation]
+
+    @property
+    def is_complete(self) -> bool:
+        return all(each.is_done for each in self.outcomes) and not self.gaps.is_anything_missing
+
+
+def print_result(terminal: Terminal, selection: Selection, result: Result) -> None:
+    left = [each for each in result.outcomes if not each.is_done]
+    for step in (each.remaining for each in left if not each.has_failed):
+        why = describe_reasons(step.obstacles)
+        terminal.print_line(style_yellow(f"Not undone: {step.place.display_name}:"), f" {why}.")
+    if selection.subject is Subject.DELETION and result.is_complete:
+        target = selection.records[0].target_description
+        terminal.print_line(style_green(f"{target[:1].upper()}{target[1:]} is restored."))
+    for line in (*_describe_gaps(result.gaps), *_list_next_steps(selection, result)):
+        terminal.print_line(style_yellow(line))
+    done = [each.planned for each in result.outcomes if each.is_done]
+    actions = Counter(each.action for each in done)
+    totals = f"{sum(each.writes for each in done)} restored, {actions[UndoAction.NOTHING]} already in their previous state, {actions[UndoAction.STAYS]} skipped, {len(left)} not undone"
+    if left:
+        totals += (
+            f" ({format_truncated_list([each.planned.place.display_name for each in left], 3)})"
+        )
+    if result.gaps.is_anything_missing:
+        totals += ". Part of what was deleted stays lost (see above)"
+    style = style_green if result.is_complete else style_yellow
+    terminal.print_line(style(f"{totals}."))
+
+
+def _describe_gaps(gaps: Gaps) -> Iterator[str]:
+    for message in gaps.objects:
+        yield f"Missing from the history, so restore it from your own manifests or backups: {message}"
+    for data in gaps.data:
+        yield f"The data is gone: this undo does not restore {data}. Restore it from your own backups. If the environment retains volumes always, `{get_program_name()} undo` lists their disks."
+    for part in gaps.metadata:
+        yield f"Too large to be saved, so add it yourself before you apply any manifest: {part}"
+    for claim in gaps.bare_claims:
+        yield f"An older version retained PVC {claim}, and did not save its annotations, owner or requested size. Add its annotations before you apply any manifest. Without them, Helm refuses the PVC, and a database's operator may initialise the disk again: {MANUAL}operations/undo.md#retain-volumes-always"
+
+
+def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:
+    if result.restarts:
+        yield "Running pods may not have the values of the restored ConfigMaps and Secrets. To restart them, run:"
+    for each in result.restarts:
+        yield f"  kubectl -n {each.namespace} rollout restart {each.resource.removesuffix('s')}/{each.name}"
+    if any(each.kinds_not_copied for each in selection.records):
+        yield 'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
+    has_claims = any(each.planned.is_claim and each.is_done for each in result.outcomes)
+    if selection.subject is Subject.DISKS and has_claims:
+        yield "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs. Apply your workloads and Secrets again from your own manifests. A database still expects its old password, so reset that if your chart generates a new one."
+    if any(each.has_failed for each in result.outcomes):
+        yield "Fix the errors above, then run the same command again to continue. To skip an object, add --except KIND/NAME."

@@ -1,0 +1,136 @@
+"""Selects recorded changes, with the whole of each approved deletion among them."""
+
+from collections.abc import Sequence
+
+from countersign.cli.terminal import style_yellow
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.objects import group_changes_by_object
+from countersign.features.undo.cli.read.history import (
+    LABEL_OWN,
+    LABEL_RUN,
+    HistoryFilter,
+    HistoryStore,
+    is_name_of_object,
+)
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.select.deletions import (
+    load_changes,
+    load_deletion,
+    wait_until_deleted,
+)
+from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, HistoryEntry
+from countersign.features.undo.history.evidence import (
+    RecordedChange,
+    select_changes_persisted_by_api_server,
+)
+from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_truncated_list
+
+
+def select_changes(context: Context, history_filter: HistoryFilter) -> Selection:
+    """Raises CountersignError."""
+    called = {each.name: each.display_name for each in context.records}
+    names = [called.get(name, name) for name in history_filter.names]
+    chosen = _load_matching_changes(context, history_filter._replace(names=names))
+    changes = list(chosen)
+    records = []
+    unfinished = {}
+    for record in _find_approved_deletions(context.records, chosen):
+        try:
+            wait_until_deleted(context, record)
+        except CountersignError as error:
+            for entry in (each.entry for each in chosen):
+                if record.target_uid in (entry.uid, entry.namespace_uid):
+                    unfinished[entry.place] = str(error)
+            continue
+        records.append(record)
+        if record.is_undone:  # Whoever has deleted it again since then meant to.
+            changes += load_changes(context.history, record)
+        else:
+            changes += load_deletion(context, record)
+    # A change that is loaded twice counts once, as selected if either copy is.
+    changes.sort(key=lambda each: each.selected)
+    changes = list({(each.entry.name, each.entry.place): each for each in changes}.values())
+    if not context.options.created:
+        changes = _keep_created_targets(changes, records)
+    return Selection(Subject.CHANGES, changes, records, unfinished)
+
+
+def _load_matching_changes(context: Context, wanted: HistoryFilter) -> list[RecordedChange]:
+    """An object's name without `--by` or `--since` selects only its latest stored change."""
+    history = context.history
+    entries = [each for each in history.select_entries(wanted) if _is_meant(history, wanted, each)]
+    for name in wanted.names:
+        places = (each.place for each in entries if is_name_of_object(name, each.place))
+        if len({each.namespace for each in places}) > 1:
+            raise CountersignError(
+                f"{name!a} has changes in several namespaces. Choose one with -n NAMESPACE."
+            )
+    changes = history.load_all_changes_of_same_objects(entries)
+    if reached := sorted(
+        {each.place.display_name for each in entries if each.operation == CONNECT}
+    ):
+        warning = f"What was done through exec or another connection cannot be undone: {format_truncated_list(reached, 5)}."
+        if wanted.names and not changes:
+            raise CountersignError(warning)
+        context.terminal.print_line(style_yellow(warning))
+    if not wanted.names or wanted.by or wanted.since:
+        return changes
+    live = try_reading_live_objects(context.cluster, (each.entry.place for each in changes)).found
+    meant = {
+        each.name for each in entries if history.get_entry_label(each, LABEL_RUN) in wanted.names
+    }
+    for group in group_changes_by_object(changes):
+        stored = select_changes_persisted_by_api_server(group, live[group[-1].entry.place] or {})
+        selected = [each.entry for each in stored if each.selected]
+        for name in wanted.names:
+            matching = [each.name for each in selected if wanted.matches_name(name, each)]
+            meant.update(matching[-1:])
+    return [each._replace(selected=each.entry.name in meant) for each in changes]
+
+
+def _is_meant(history: HistoryStore, wanted: HistoryFilter, entry: HistoryEntry) -> bool:
+    # Repeating an undo command must not revert its own earlier run.
+    if run := history.get_entry_label(entry, LABEL_RUN):
+        if {run, entry.name, entry.name.removeprefix("change-")}.intersection(wanted.names):
+            return True
+        return bool(wanted.by) and not history.get_entry_label(entry, LABEL_OWN)
+    # Changes by people are selected only if the command names them.
+    return bool(wanted.names or (entry.author and (wanted.by or entry.agents)))
+
+
+def _find_approved_deletions(
+    records: Sequence[DeletionRecord], changes: Sequence[RecordedChange]
+) -> list[DeletionRecord]:
+    """Those whose targets the changes deleted. An earlier undo may have restored only the target."""
+    gone = {each.entry.uid for each in changes if each.entry.operation == DELETE and each.selected}
+    return [
+        each for each in records if each.scope and not each.is_unused and each.target_uid in gone
+    ]
+
+
+def _keep_created_targets(
+    changes: Sequence[RecordedChange], approved_deletions: Sequence[DeletionRecord]
+) -> list[RecordedChange]:
+    """Of an approved target or dependent that these changes created, select only the deletion.
+
+    Otherwise creation and deletion would cancel out, although reviewers read that the object can be
+    restored. If it replaced an earlier object, that one is restored instead.
+    """
+    approved = {
+        uid
+        for record in approved_deletions
+        if record.scope and not record.is_namespace
+        for uid in record.scope.uids
+    }
+    by_object = group_changes_by_object(each for each in changes if each.selected)
+    kept = approved & {
+        first.entry.uid for first, *_ in by_object if first.entry.operation == CREATE
+    }
+    result = []
+    for change in changes:
+        is_kept = change.entry.uid in kept and change.entry.operation != DELETE
+        result.append(change._replace(selected=change.selected and not is_kept))
+    return result

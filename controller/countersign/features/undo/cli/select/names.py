@@ -1,0 +1,41 @@
+"""Decides what the arguments of `undo` mean: retained disks, a deletion, or recorded changes."""
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.read.history import HistoryFilter, UnknownNameError
+from countersign.features.undo.cli.select.advice import (
+    advise_on_namespace,
+    describe_contents_of_namespace,
+)
+from countersign.features.undo.cli.select.changes import select_changes
+from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_deletion
+from countersign.features.undo.cli.select.disks import select_disks
+from countersign.features.undo.cli.select.selection import Selection
+from countersign.kube.errors import CountersignError
+
+
+def select(context: Context, history_filter: HistoryFilter) -> Selection:
+    """Raises CountersignError."""
+    if len(history_filter.names) != 1 or history_filter.by or history_filter.since:
+        return select_changes(context, history_filter)
+    name = f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/")
+    records = context.records
+    if disks := select_disks(context, name):
+        return disks
+    if record := find_newest_deletion(context.cluster, context.terminal, records, name):
+        return select_deletion(context, record)
+    for unused in records:
+        if unused.is_namespace and name in (unused.name, unused.display_name):
+            raise CountersignError(
+                f"Nothing was deleted with the approval for {unused.target_description}, or it is restored. {advise_on_namespace(unused.display_name)}"
+            )
+    try:
+        selection = select_changes(context, history_filter)
+    except UnknownNameError:
+        if advice := describe_contents_of_namespace(context.history, records, name):
+            raise CountersignError(
+                f"There is no deletion of a namespace {name} to undo. {advice}"
+            ) from None
+        raise
+    if advice := describe_contents_of_namespace(context.history, records, name):
+        advice = f"This command concerned only the object {name} itself. {advice}"
+    return selection._replace(advice=advice)

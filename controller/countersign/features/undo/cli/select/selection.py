@@ -1,0 +1,31 @@
+"""What is to come back. Every source produces this one type."""
+
+from collections.abc import Mapping, Sequence
+from enum import Enum, auto
+from types import MappingProxyType
+from typing import NamedTuple
+
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+
+
+class Subject(Enum):
+    """What the user has asked for."""
+
+    CHANGES = auto()
+    DELETION = auto()
+    """The one deletion in `Selection.records`."""
+    DISKS = auto()
+    """Volumes that `retainVolumes: Always` has retained, without the objects that used them."""
+
+
+class Selection(NamedTuple):
+    subject: Subject
+    changes: Sequence[RecordedChange]
+    records: Sequence[DeletionRecord]
+    """The deletions that are restored as a whole."""
+    unfinished: Mapping[ObjectLocation, str] = MappingProxyType({})
+    """The objects whose deletion Kubernetes does not finish, each with the error."""
+    advice: str = ""
+    """How to undo what the user may also have meant."""

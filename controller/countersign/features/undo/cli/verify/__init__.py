@@ -1,0 +1,1 @@
+"""Finds out what is still missing, and what is left to do."""

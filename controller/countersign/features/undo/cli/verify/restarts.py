@@ -1,0 +1,71 @@
+"""Finds the workloads whose pods may still have the values that `undo` has just replaced."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import product
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_pod_spec
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.cli.verify.steps import Outcome
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.fields import VALUE_MAPS
+from countersign.kube.document import get_mapping, get_name, get_string
+
+_WORKLOADS: Final = ("daemonsets", "deployments", "statefulsets")
+_REFERENCES: Final = {
+    **dict.fromkeys(("configMap", "configMapKeyRef", "configMapRef"), "configmaps"),
+    **dict.fromkeys(("secret", "secretKeyRef", "secretRef"), "secrets"),
+}
+
+
+def find_workloads_to_restart(
+    cluster: KubectlClient, outcomes: Sequence[Outcome]
+) -> list[ObjectLocation]:
+    """It leaves out those that the user may not list."""
+    written = [each.planned for each in outcomes if each.planned.writes and not each.has_failed]
+    restored = {each.place for each in written if _changes_values(each)}
+    restarted = {each.place for each in written if _starts_new_pods(each)}
+    namespaces = {each.namespace for each in restored}
+    namespaces -= {each.name for each in restarted if each.resource == "namespaces"}
+    found = []
+
+    def search(kind: ObjectLocation) -> None:
+        with suppress(KubectlError):
+            for workload in list_all_pages(cluster, kind.collection_path):
+                is_running = get_mapping(workload, "spec").get("replicas") != 0
+                used = _list_references(get_pod_spec(workload), kind.namespace)
+                if is_running and not restored.isdisjoint(used):
+                    found.append(kind._replace(name=get_name(workload)))
+
+    kinds = [ObjectLocation("apps", "v1", *each, "") for each in product(_WORKLOADS, namespaces)]
+    run_concurrently(*(partial(search, each) for each in kinds))
+    return sorted(set(found) - restarted)
+
+
+def _changes_values(step: UndoStep) -> bool:
+    if step.place.qualified_resource not in _REFERENCES.values() or not step.wanted:
+        return False
+    differs = any(step.wanted.get(each) != step.live.get(each) for each in VALUE_MAPS)
+    return differs or step.action is UndoAction.FINISH
+
+
+def _starts_new_pods(step: UndoStep) -> bool:
+    template = get_mapping(step.wanted, "spec", "template")
+    return step.action is UndoAction.RESTORE or template != get_mapping(
+        step.live, "spec", "template"
+    )
+
+
+def _list_references(tree: object, namespace: str) -> Iterator[ObjectLocation]:
+    if isinstance(tree, list):
+        for item in tree:
+            yield from _list_references(item, namespace)
+    for key, value in get_mapping(tree).items():
+        if key in _REFERENCES:
+            name = get_string(value, "name") or get_string(value, "secretName")
+            yield ObjectLocation("", "v1", _REFERENCES[key], namespace, name)
+        yield from _list_references(value, namespace)

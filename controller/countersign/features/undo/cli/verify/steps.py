@@ -1,0 +1,62 @@
+"""Reads the objects back, and plans again: what then remains to do was not done."""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.plan.compare import compare_with_recreated
+from countersign.features.undo.cli.plan.objects import plan_undo_step
+from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.live import LiveObjects, try_reading_live_objects
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import get_uid, is_terminating
+
+
+class Outcome(NamedTuple):
+    planned: UndoStep
+    remaining: UndoStep
+    has_failed: bool
+    """Whether it failed while the plan was applied."""
+
+    @property
+    def is_done(self) -> bool:
+        return not self.remaining.obstacles
+
+
+def verify_steps(
+    cluster: KubectlClient, steps: Sequence[UndoStep], failed: Mapping[ObjectLocation, UndoStep]
+) -> list[Outcome]:
+    written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
+    live = try_reading_live_objects(cluster, written)
+    outcomes = []
+    for step in steps:
+        remaining = failed.get(step.place, step)
+        if step.place in written:
+            remaining = _verify_step(step, live)
+        outcomes.append(Outcome(step, remaining, has_failed=step.place in failed))
+    return outcomes
+
+
+def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
+    found = live.found[step.place]
+    if step.place in live.errors:
+        return step.skip(Cause.READ_FAILED.of(live.errors[step.place]))
+    if found is None:
+        return step.skip(Cause.NOT_VERIFIED.of())
+    if step.action is UndoAction.DELETE:
+        if get_uid(found) == get_uid(step.live) and not is_terminating(found):
+            return step.skip(Cause.STILL_EXISTS.of())
+        return step.take(UndoAction.NOTHING)
+    after = plan_undo_step(step.changes, found)
+    if after.action is UndoAction.DIFFERS and step.action is UndoAction.RESTORE:
+        # It may have gained defaults.
+        if not any(
+            "old" in each for each in compare_with_recreated(step.place, step.wanted, found)
+        ):
+            return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
+    elif after.action is UndoAction.DIFFERS and step.action is UndoAction.REPLACE:
+        return after.skip(Cause.MUTATED.of())
+    elif after.writes and after.action is not UndoAction.FINISH:
+        return after.skip(Cause.STILL_DIFFERS.of())
+    return after
