@@ -24,6 +24,15 @@ def render_denials_page() -> str:
     return fill_sections(PAGE, blocks)
 
 
+def find_headings(message: str) -> list[str]:
+    """The sections that list a message. There should be exactly one."""
+    return [
+        heading
+        for heading, quotes in INDEX.items()
+        if any(contains_quote(message, quote) for quote in quotes)
+    ]
+
+
 def format_message(message: str) -> str:
     """A policy's message may be a CEL expression, which begins with its fixed text."""
     if message.startswith('"'):

@@ -22,8 +22,9 @@ from tests.controlplane.paths import ROOT
 from tests.docs import metrics
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
-from tests.docs.denials import render_denials_page
+from tests.docs.denials import find_headings, render_denials_page, split_sentences
 from tests.docs.markdown import GENERATED, escape
+from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
 from tests.jailbreak._attack import Answer, Attack, Profile
 from tests.support import daily, jobs
@@ -98,9 +99,8 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield from (f"- `{kind}`" for kind in NAMESPACE_OWNER_KINDS)
     yield "\n## Agent rules\n"
     yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. [Almost all](decision-rules.md#agent-rules) apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](decision-rules.md#access-that-reviewers-can-approve). While no environment is in Enforce mode, some rules still deny the request. The others allow it, most of them with a warning.\n"
-    yield "| Rule | In Audit mode | Message |\n|---|---|---|"
-    for row in list_rules():
-        yield f"| `{row.name}` | {'denies' if row.denies_in_audit else 'allows'} | {escape(row.denial_message)} |"
+    yield "| Rule | In Audit mode | Its denial begins with |\n|---|---|---|"
+    yield from _format_agent_rules()
     yield "\n## Everyday tasks that need a person\n"
     yield "An agent can do these tasks after one approval:\n"
     yield from (f"- {job.title}" for job in jobs.JOBS if job.signatures)
@@ -113,6 +113,21 @@ def _render_protected_kinds_page() -> Iterator[str]:
         for each in BYPASSES:
             if each.direct is is_direct:
                 yield f"| `{each.name}` | {each.lets} | {_describe_mitigations(each)} | {each.remedy} |"
+
+
+def _format_agent_rules() -> Iterator[str]:
+    """Rules that would have the same row share it. Each name links to the whole denial."""
+    rows: dict[tuple[str, str], list[str]] = {}
+    for rule in list_rules():
+        in_audit = "denies" if rule.denies_in_audit else "allows"
+        opening = split_sentences(rule.denial_message)[0]
+        headings = find_headings(rule.denial_message)
+        assert headings, f"add the denial of {rule.name} to tests/docs/refusal_index.yaml"
+        anchor = make_anchor(headings[0])
+        link = f"[`{rule.name}`](denials-explained.md#{anchor})"
+        rows.setdefault((in_audit, opening), []).append(link)
+    for (in_audit, opening), links in rows.items():
+        yield f"| {', '.join(links)} | {in_audit} | {escape(opening)} |"
 
 
 def _format_trigger(row) -> str:
@@ -155,7 +170,7 @@ def _render_monitoring_page() -> Iterator[str]:
         )
         yield (
             f"| [{name}](../operations.md#{name.lower()}) | {rule['labels']['severity']} "
-            f"| {escape(meaning)}. {escape(said['description'])} |"
+            f"| {escape(meaning)}. |"
         )
     yield "\n## Metrics\n\nThe webhook and the operator serve these metrics at `/metrics`, on [their usual ports](../security/permissions.md#network-ports). The chart has [a Grafana dashboard](../operations/monitor.md#add-the-grafana-dashboard) for them.\n"
     yield "| Metric | Type | Labels | Meaning |\n|---|---|---|---|"

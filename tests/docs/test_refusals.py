@@ -13,7 +13,7 @@ import re
 
 from countersign.decision import denial
 from countersign.decision.response import AdmissionAnswer
-from tests.docs.denials import PAGE, format_message, split_sentences
+from tests.docs.denials import PAGE, find_headings, format_message, split_sentences
 from tests.docs.markdown import escape
 from tests.docs.pages import load_page
 from tests.docs.refusals import ANSWERS, INDEX, SAID, contains_quote
@@ -21,14 +21,7 @@ from tests.docs.refusals import ANSWERS, INDEX, SAID, contains_quote
 _, *_PARTS = re.split(r"^### (.+)$", load_page(PAGE).text, flags=re.MULTILINE)
 SECTIONS = dict(zip(_PARTS[::2], _PARTS[1::2], strict=True))
 """The page's text, by section heading."""
-HEADINGS = {
-    message: [
-        heading
-        for heading, quotes in INDEX.items()
-        if any(contains_quote(message, quote) for quote in quotes)
-    ]
-    for message in SAID
-}
+HEADINGS = {message: find_headings(message) for message in SAID}
 LEAST = 20
 """The minimum number of literal characters in a quote. A shorter quote could also match
 undocumented denial messages.
