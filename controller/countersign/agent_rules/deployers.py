@@ -1,7 +1,7 @@
 """Evaluates an agent's writes to Flux and Argo CD objects.
 
 Such an object counts as a workload that runs as the ServiceAccount that applies its manifests
-(docs/installation/flux-or-argo-cd.md).
+(docs/reference/gitops-rules.md).
 
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
