@@ -169,7 +169,9 @@ def test_each_connection_to_a_pod_is_recorded_without_its_arguments(cluster):
     url = path("pods", "db", namespace=name)
     subresources = ["attach", "exec", "portforward"]
     for each in subresources:
-        cluster.api_as("rogue").request("POST", f"{url}/{each}", command="password", stdout="true")
+        cluster.api_as("rogue").request(
+            "POST", f"{url}/{each}", params={"command": "password", "stdout": "true"}
+        )
     waiting.until(lambda: len(list_history_entries(cluster, name)) >= 3, "they were to be recorded")
     found = sorted((each.subresource, each.size) for each in list_history_entries(cluster, name))
     assert found == [(each, 0) for each in subresources]
