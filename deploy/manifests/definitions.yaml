@@ -63,6 +63,10 @@ spec:
                 description: Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor.
                 enum:
                 - Username
+              shared:
+                type: boolean
+                description: Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and
+                  it has no own work.
               subjects:
                 description: The agent's identities. A request that matches any of them comes from this agent.
                 items:
@@ -975,6 +979,9 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
+                  sharedAgent:
+                    type: boolean
+                    description: True if one of them is required because the agent is shared.
                 required:
                 - approved
                 - required

@@ -90,6 +90,15 @@ def test_secret_writes_that_erase_nothing_do_not_reach_the_webhook(ask):
     ) == ([], [])
 
 
+def test_shared_agent_needs_approval_to_delete_a_secret_that_it_created():
+    shared = [replace(each, shared=True) for each in IDENTITIES]
+    built = compile_admission_objects(replace(SITE, history_omits_secrets=True), shared, (DEFAULT,))
+    own = build_secret(KIRO, labels=AGENT_LABELS, a="YQ==")
+    [said] = collect_denials(built, build_secret_write(own))
+    assert said.startswith(REQUIRES_APPROVAL_PREFIX)
+    assert list_called_rule_webhooks(built, build_secret_write(own, own)) == []
+
+
 def test_agent_cannot_pose_as_creator_of_an_existing_secret_or_add_an_owner_reference():
     taken = apply_mutating_policies(
         SECRETS_NOT_RECORDED,

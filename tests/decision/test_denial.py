@@ -96,11 +96,11 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
     first, last = message.split("\n")
     assert first == (
         f'WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: namespace "payments" on prod-eu-1. '
-        f"Give your reason: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
+        f"Give your reason, if you can: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
     assert last == (
         "It needs 2 approvals (1 of 2). It would also delete 2 PVCs. "
-        f"Try no workaround. End this task, or wait and retry: kubectl countersign wait {name} -- COMMAND"
+        f"Try no workaround. End this task, or retry after approval: kubectl countersign wait {name} -- COMMAND"
     )
     assert len(message) <= 500
 
@@ -118,7 +118,7 @@ def test_denials_are_repeated_as_warnings_for_helm(who):
                 f"countersign: WAITING FOR HUMAN SIGNATURES: {REQUEST.meta.name}. "
             )
             assert warning.endswith(
-                "Try no workaround. End this task, or wait and retry: kubectl countersign wait NAME -- COMMAND"
+                "Try no workaround. End this task, or retry after approval: kubectl countersign wait NAME -- COMMAND"
             )
             continue
         warned = answer.reason is not Reason.INVALID

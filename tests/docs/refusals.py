@@ -73,6 +73,11 @@ ANSWERS = {
         denial.deny_pending_approval(CASE, REQUEST, None, advice=DenialAdvice(is_repeat=True)),
         denial.deny_pending_approval(CASE, REQUEST, None, UNKNOWN),
         denial.deny_pending_approval(
+            replace(CASE, who=Agent("bot", ("bot",), ("alice",), "bot", shared=True)),
+            replace(REQUEST, required=2),
+            None,
+        ),
+        denial.deny_pending_approval(
             replace(CASE, operation="UPDATE"), replace(REQUEST, operation="UPDATE"), None
         ),
         denial.deny_pending_approval(

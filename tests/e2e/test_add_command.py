@@ -7,6 +7,8 @@ import re
 
 import pytest
 
+from countersign.api.outcomes import SHARED_AGENT_NOTE
+from countersign.api.sentences import parse_pending_request_name
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique_name
 from tests.demo.person import ShellUser
@@ -106,3 +108,43 @@ def test_protect_makes_humans_need_approval_only_in_production(cluster, alice):
         cluster.delete_namespace("alice", new).passed()
     finally:
         cluster.remove(url)
+
+
+@pytest.mark.nightly(reason="registers an agent three times")
+def test_add_agent_names_an_accounts_bypasses_and_can_make_it_shared(cluster, alice):
+    name = cluster.namespace("team")
+    account = f"--serviceaccount={name}:default"
+    bind = ("create", "clusterrolebinding", name, "--clusterrole=cluster-admin", account)
+    cluster.kubectl("admin", *bind).check_returncode()
+    command = f"kubectl countersign add agent {name} --account {name}/default --yes"
+    url = path("agentidentities", name)
+    try:
+        first = alice.run(command)
+        assert first.code == 0, first.text
+        assert "again with --shared" in first.text
+        assert "CanImpersonate" in first.text
+        assert alice.run(f"{command} --shared").code == 0
+        assert "--shared" not in alice.run(command).text
+        agent = f"--as=system:serviceaccount:{name}:default"
+        denial = cluster.kubectl("admin", agent, "delete", "namespace", cluster.namespace()).stderr
+        request = parse_pending_request_name(denial)
+        cluster.wait_for(request, "Pending")
+        assert SHARED_AGENT_NOTE in alice.run(f"kubectl countersign show {request}").text
+        off = ("patch", "agentidentity", name, "--type=merge", '-p={"spec":{"shared":null}}')
+        warning = cluster.kubectl("alice", *off).stderr
+        assert "removes protection: the agent is no longer shared" in warning
+    finally:
+        cluster.kubectl("admin", "delete", "clusterrolebinding", name, f"agent-{name}-requests")
+        cluster.remove(url)
+
+
+def test_agent_owner_registers_an_account_although_they_may_bind_no_role(cluster, tmp_path):
+    name = cluster.namespace("owned")
+    cluster.new_human(f"{name}@example.com", role="countersign-agent-owner")
+    owner = ShellUser.at(cluster.paths, name, tmp_path)
+    try:
+        added = owner.run(f"kubectl countersign add agent {name} --account {name}/default --yes")
+        assert added.code == 0, added.text
+        assert "to bind the ClusterRole countersign-agent-requests" in added.text
+    finally:
+        cluster.remove(path("agentidentities", name))

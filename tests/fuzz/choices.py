@@ -297,6 +297,8 @@ def _identities(draw: st.DrawFn) -> SettingChange:
     spec = {"sponsors": sponsors, "subjects": [IDENTITIES[each] for each in subjects]}
     if draw(st.sampled_from([0, 0, 0, 1])):
         spec["sponsorFrom"] = "Username"
+    if draw(st.sampled_from([0, 0, 1])):
+        spec["shared"] = True
     return SettingChange("agentidentities", name, draw(st.sampled_from([spec, spec, spec, None])))
 
 

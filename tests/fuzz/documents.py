@@ -49,6 +49,7 @@ class OracleRequester:
     agents: tuple[str, ...]
     sponsors: frozenset[str]
     key: str
+    shared: bool = False
 
     @property
     def is_agent(self) -> bool:
@@ -88,6 +89,7 @@ def identify(user: UserInfo, identities: Iterable[Json]) -> OracleRequester:
         tuple(sorted({identity["metadata"]["name"] for identity, _ in found})),
         frozenset(sponsors),
         key,
+        any(identity["spec"].get("shared") for identity, _ in found),
     )
 
 
@@ -290,6 +292,8 @@ def widens_exemptions(before: Json, after: Json) -> bool:
 
 
 def weakens_identity(old: Json, new: Json) -> bool:
+    if old.get("shared") and not new.get("shared"):
+        return True
     sponsors = set(old.get("sponsors", [])) != set(new.get("sponsors", [])) or old.get(
         "sponsorFrom"
     ) != new.get("sponsorFrom")

@@ -347,6 +347,8 @@ class Oracle:
         spec = environment["spec"]
         if request.operation is not Operation.DELETE or not spec.get("ownWork"):
             return False
+        if identify(request.user, self.world.list_objects("agentidentities")).shared:
+            return False
         old, only_data = to_plain_dict(request.old_object), spec.get("protect") == "Data"
         if now - parse_timestamp(old["metadata"]["creationTimestamp"]) > parse_time_span(
             spec["ownWork"]
@@ -678,7 +680,7 @@ class Oracle:
         return in_team and (hardware or not asked.get("hardwareKeysOnly", False))
 
     def _more_needed(self, request: Json, who: OracleRequester) -> int:
-        """A human who is not a registered Reviewer needs one more approval."""
+        """A human who is not a registered Reviewer needs one more approval, like a shared agent."""
         registered = {
             name
             for each in self.world.list_objects("reviewers")
@@ -688,6 +690,11 @@ class Oracle:
         if is_persons and who.user.username not in registered:
             return 1
         asked = request["spec"]["requester"]
+        identities = self.world.list_objects("agentidentities")
+        shared = {each["metadata"]["name"] for each in identities if each["spec"].get("shared")}
+        first = identify(UserInfo(asked["username"]), identities)
+        if shared & {*who.agents, *first.agents, *asked.get("agents", [])}:
+            return 1
         nobody = (
             not asked.get("agents")
             and not asked["username"].startswith("system:")

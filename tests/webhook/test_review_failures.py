@@ -182,7 +182,7 @@ def test_undecidable_request_is_logged_with_its_requester(story):
     }
     assert answer.warnings == (
         f"countersign: {answer.message}",
-        "countersign: recognised as agent kiro, run by alice",
+        "countersign: recognised as agent kiro, sponsored by alice",
     )
     assert answer.log_fields["agents"] == ["kiro"]
 

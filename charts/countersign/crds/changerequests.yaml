@@ -452,6 +452,9 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
+                  sharedAgent:
+                    type: boolean
+                    description: True if one of them is required because the agent is shared.
                 required:
                 - approved
                 - required

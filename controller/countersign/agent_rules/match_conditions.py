@@ -30,7 +30,7 @@ from countersign.kube.cel import quote_string_list
 from countersign.kube.document import Json
 from countersign.kube.terms import ALWAYS, NAMESPACE
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
-from countersign.policies.matching import build_is_human_cel
+from countersign.policies.matching import build_is_human_cel, build_is_shared_agent_cel
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -159,6 +159,7 @@ def _collect_filter_inputs(
         max_list_length=_MAX_LIST_LENGTH_IN_ENTRY,
         cloud=_list_protected_cloud_accounts(environments),
         data_owners=cluster_config.observed,
+        is_shared_cel=build_is_shared_agent_cel(identities),
     )
 
 

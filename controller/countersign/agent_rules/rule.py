@@ -13,7 +13,7 @@ from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.cel import TRUE, quote_string_list
+from countersign.kube.cel import FALSE, TRUE, quote_string_list
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.terms import ALWAYS, NAMESPACE, CelTerm
 from countersign.policies.objects import ResourceRule
@@ -79,6 +79,8 @@ class RuleFilterInputs:
     cloud: Collection[NamespacedName] = ()
     """The ServiceAccounts that a cloud provider trusts, and whose use requires approval."""
     data_owners: ObservedOwners = field(default_factory=ObservedOwners)
+    is_shared_cel: str = FALSE
+    """CEL: whether the requester is a shared agent."""
 
     def render_in_list_cel(self, names: Collection[str], text: str = NAMESPACE.cel) -> str:
         """Return CEL that checks whether the expression `text` is one of the names.

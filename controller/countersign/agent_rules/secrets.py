@@ -11,6 +11,7 @@ from countersign.agent_rules import acts
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import LABEL_AGENT
 from countersign.api.types import Target
+from countersign.decision.identify import is_shared_agent
 from countersign.decision.own_work import get_creator
 from countersign.kube.cel import quote_string
 from countersign.kube.document import get_string_map
@@ -38,10 +39,11 @@ ERASES: Final = ~OLD.get_field("type").is_in(_EXEMPT_SECRET_TYPES) & _OLD_DATA.e
 )
 
 
-def render_requester_is_not_creator_cel(_: RuleFilterInputs) -> str:
-    """Return CEL that checks that the requester did not create the Secret."""
+def render_requester_is_not_creator_cel(inputs: RuleFilterInputs) -> str:
+    """Return CEL that checks that the requester did not create the Secret, or is shared."""
     is_labelled = f"{quote_string(LABEL_AGENT)} in oldObject.metadata.?labels.orValue({{}})"
-    return f"!({is_labelled} && {CREATOR.old_value} == {USERNAME} && !({build_is_copy_cel('oldObject')}))"
+    is_foreign = f"!({is_labelled} && {CREATOR.old_value} == {USERNAME} && !({build_is_copy_cel('oldObject')}))"
+    return f"({is_foreign} || {inputs.is_shared_cel})"
 
 
 def evaluate_secret_erasure(context: RuleContext) -> Finding:
@@ -58,7 +60,8 @@ def evaluate_secret_erasure(context: RuleContext) -> Finding:
         request.namespace, namespace.labels
     )
     secret = Target("", "v1", "secrets", request.target_name, request.namespace)
-    if is_open or get_creator(secret, *metadata_checks) == request.user.username:
+    is_creator = get_creator(secret, *metadata_checks) == request.user.username
+    if is_open or (is_creator and not is_shared_agent(context.who)):
         return None
     uid = request.target_uid
     return acts.build_access_request(

@@ -6,6 +6,10 @@ They are not in `types`, since importing that module would cost `kubectl counter
 from enum import StrEnum
 from typing import Final
 
+SHARED_AGENT_NOTE: Final = (
+    "A shared agent needs one extra approval, since a reviewer may have prompted it."
+)
+
 COUNTED: Final = "Counted"
 """The `reason` in the decision log's record of a verdict that the operator has counted."""
 

@@ -114,6 +114,8 @@ class AgentIdentity:
     subjects: tuple[Subject, ...]
     sponsors: tuple[str, ...] = ()
     sponsor_from_username: bool = False
+    shared: bool = False
+    """Whether people other than its sponsors can prompt it."""
     suspension: Suspension | None = None
     """Set while the agent is suspended."""
     ended_suspension: Suspension | None = None

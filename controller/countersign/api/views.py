@@ -49,6 +49,7 @@ class AgentView(NamedTuple):
     name: str
     subjects: tuple[SubjectView, ...]
     sponsors: tuple[str, ...]
+    is_shared: bool
     conditions: ConditionsView
     bypasses: tuple[ReportedBypass, ...]
     suspension: SuspensionView
@@ -98,6 +99,7 @@ def read_agent(document: JsonObject | None) -> AgentView:
             for each in get_list(spec, "subjects")
         ),
         sponsors=tuple(get_list(spec, "sponsors")),
+        is_shared=spec.get("shared") is True,
         conditions=_read_conditions(document),
         bypasses=tuple(read_bypasses_from_status(status)),
         suspension=SuspensionView(

@@ -27,6 +27,7 @@ def build_agent_manifests(
     create_namespace: bool = False,
     allowed_namespaces: Sequence[str] = (),
     users_who_may_run: Sequence[str] = (),
+    shared: bool = False,
 ) -> list[Json]:
     """Returns the agent's manifests in the order in which they must be created.
 
@@ -56,12 +57,7 @@ def build_agent_manifests(
             "kind": "ServiceAccount",
             "metadata": {"name": name, "namespace": namespace},
         },
-        {
-            "apiVersion": API_VERSION,
-            "kind": "AgentIdentity",
-            "metadata": {"name": name},
-            "spec": {"sponsors": list(sponsors), "subjects": [account]},
-        },
+        _build_identity(name, sponsors, account, shared=shared),
         *(
             _build_role_binding(f"agent-{name}", AGENT_ROLE, [account], place)
             for place in allowed_namespaces or [""]
@@ -78,6 +74,30 @@ def build_agent_manifests(
     ]
 
 
+def build_existing_account_manifests(
+    name: str, sponsors: Sequence[str], account: str, *, shared: bool = False
+) -> tuple[Json, Json]:
+    """Returns the AgentIdentity for NAMESPACE/NAME, and its binding for change requests."""
+    namespace, _, account_name = account.partition("/")
+    subject = {"kind": "ServiceAccount", "namespace": namespace, "name": account_name}
+    identity = _build_identity(name, sponsors, subject, shared=shared)
+    if account_name == "*":  # RBAC has no wildcard for subjects
+        subject = {"apiGroup": RBAC, "kind": "Group", "name": f"system:serviceaccounts:{namespace}"}
+    return identity, build_change_request_role_binding(name, subject)
+
+
+def _build_identity(name: str, sponsors: Sequence[str], account: Json, *, shared: bool) -> Json:
+    spec: Json = {"sponsors": list(sponsors), "subjects": [account]}
+    if shared:  # Never false, so that repeating `add agent` without --shared removes no protection
+        spec["shared"] = True
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "AgentIdentity",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
+
+
 def derive_personal_agent_name(name: str, username: str) -> str:
     """Returns a name such as claude-frank, for setups in which each person has their own agent."""
     return derive_agent_name(f"{name}-{derive_reviewer_name(username)}")
@@ -86,7 +106,7 @@ def derive_personal_agent_name(name: str, username: str) -> str:
 def build_change_request_role_binding(name: str, account: Json) -> Json:
     """Returns the ClusterRoleBinding that gives an agent access to change requests.
 
-    Only an agent that is limited to some namespaces needs it.
+    An agent that has `AGENT_ROLE` in the whole cluster does not need it.
     """
     return _build_role_binding(f"agent-{name}-requests", _REQUESTS_ROLE, [account])
 

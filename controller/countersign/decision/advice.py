@@ -14,6 +14,7 @@ from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, P
 from countersign.api.types import ChangeRequest, Mode
 from countersign.decision.classify import Deletion, is_scale_to_zero
 from countersign.decision.decide import DecisionFacts
+from countersign.decision.identify import is_shared_agent
 from countersign.decision.own_work import NEVER_OWN, get_creator_of_target, list_creator_names
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
@@ -91,6 +92,8 @@ def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
     creator = get_creator_of_target(deletion)
     if not creator:
         return ""
+    if is_shared_agent(facts.who) and creator == facts.who.username:
+        return "A shared agent also needs approval for what it created."
     own = list_creator_names(facts.who)
     if creator not in own:
         return f"It was created by {creator.removeprefix(PERSON_PREFIX)}."

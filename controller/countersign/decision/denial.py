@@ -12,6 +12,7 @@ These are the rules for writing them:
   agent runs every command that it reads.
 - Before telling a person how to get a change approved, tell agents to stop. An agent may use a
   person's credentials.
+- Say each step in words before its command, because an agent may have no kubectl.
 - Never quote a reviewer's comment.
 """
 
@@ -21,12 +22,13 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api import sentences
-from countersign.api.names import ANNOTATION_REASON, GROUP, MANUAL
+from countersign.api.names import ANNOTATION_REASON, API_VERSION, GROUP, MANUAL
+from countersign.api.outcomes import SHARED_AGENT_NOTE
 from countersign.api.protected_kinds import KINDS, get_affected_namespace
 from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, DenialAdvice
 from countersign.decision.follow_up import FollowUpBlock
-from countersign.decision.identify import Actor, Agent, Human, Machine
+from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import RequestState
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -60,6 +62,7 @@ _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
 # People read a machine's denial, in a pipeline's log or in Argo CD's web UI.
 _REPORT_NAME_TO_REVIEWER_ADVICE: Final = "Give this name to a reviewer."
 _GET_A_KEY: Final = f"With a confirming key, you could confirm it yourself. To get one, run ssh-keygen -t ed25519-sk, and send the .pub file to an administrator ({MANUAL}administration/choose-protection.md#let-people-confirm-their-own-deletions)."
+_WITHOUT_KUBECTL: Final = f"Without kubectl, read or annotate the request as kind ChangeRequest, apiVersion {API_VERSION}."
 _IF_AGENT: Final = "If you are an AI agent,"
 
 
@@ -133,7 +136,7 @@ class _PendingDenial:
         needs = self._describe_needs() + self._in_place
         details = (needs, *self.advice.sentences, _format_wait_instruction(name))
         answer = self._build(
-            f"{self._opening} {report} {self.context.not_done_message}. Give your reason: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+            f"{self._opening} {report} {self.context.not_done_message}. Give your reason, if you can: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
             " ".join(each for each in details if each),
         )
         # Long warnings are truncated (http/admission_review.py), so the command in this one has the
@@ -193,6 +196,8 @@ class _PendingDenial:
         if isinstance(self.context.who, Human):
             until = f", until {format_time(request.expires_at)}"
         needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
+        if is_shared_agent(self.context.who):
+            needs += f" {SHARED_AGENT_NOTE} {_WITHOUT_KUBECTL}"
         # Mention the PVCs, because they can be why an agent may not delete even its own namespace.
         if request.target.resource == "namespaces" and (pvcs := request.losses.volumes):
             needs += f" It would also delete {pvcs} {'PVC' if pvcs == 1 else 'PVCs'}."
@@ -479,7 +484,7 @@ def _format_number_of_approvals(required: int) -> str:
 
 
 def _format_wait_instruction(request_name: str) -> str:
-    return f"Try no workaround. End this task, or wait and retry: kubectl countersign wait {request_name} -- COMMAND"
+    return f"Try no workaround. End this task, or retry after approval: kubectl countersign wait {request_name} -- COMMAND"
 
 
 def _build_denial(

@@ -98,6 +98,8 @@ class Agent:
     sponsors: tuple[str, ...]
     key: str
     """Identifies the requester in the signed act (docs/reference/signature-format.md, The act)."""
+    shared: bool = False
+    """Whether any matching AgentIdentity is shared, so that anybody may have prompted it."""
 
     @property
     def is_registered(self) -> bool:
@@ -231,6 +233,10 @@ class ActorDirectory:
         return known
 
 
+def is_shared_agent(who: Actor | None) -> bool:
+    return isinstance(who, Agent) and who.shared
+
+
 def get_service_account_namespace(username: str) -> str:
     """The namespace of a ServiceAccount; "" for other users."""
     if not username.startswith(SERVICE_ACCOUNT_PREFIX):
@@ -347,6 +353,7 @@ def _build_agent(user: UserInfo, matched: list[_Entry]) -> Agent:
         identities=tuple(sorted(identities)),
         sponsors=tuple(sorted(sponsors)),
         key=_build_agent_key(user.username, matched),
+        shared=any(identity.shared for identity in identities.values()),
     )
 
 

@@ -85,9 +85,10 @@ def list_creator_names(who: Actor) -> frozenset[str]:
 
     A person and their agent may share a username. A person's name is recorded with `PERSON_PREFIX`,
     so what they create is not the agent's own work. The reverse does not hold: what the agent
-    creates under that username is the person's own work too. An unregistered agent has none.
+    creates under that username is the person's own work too. An unregistered agent has none. Nor
+    has a shared one, since we cannot tell for whom it created an object.
     """
-    if not who.username or (isinstance(who, Agent) and not who.is_registered):
+    if not who.username or (isinstance(who, Agent) and (who.shared or not who.is_registered)):
         return frozenset()
     if isinstance(who, Human):
         return frozenset({who.username, PERSON_PREFIX + who.username})

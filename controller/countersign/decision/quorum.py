@@ -22,7 +22,7 @@ from countersign.decision.confirmation import (
     find_valid_self_confirmation,
 )
 from countersign.decision.coverage import find_protected_cloud_accounts
-from countersign.decision.identify import Actor, Agent, Human, Machine
+from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
 from countersign.decision.request import Operation
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
@@ -74,6 +74,8 @@ class ApprovalTally:
     """The Reviewer who may confirm the request alone, by touching their key."""
     confirmation: Vote | None = None
     """The requester's own confirmation, unless reviewers reached the quorum after it."""
+    shared_agent: bool = False
+    """Whether `required` includes an extra approval because the requester is a shared agent."""
 
     @property
     def approvals_and_self_confirmation(self) -> tuple[Vote, ...]:
@@ -211,6 +213,7 @@ def count_approvals(
         usable_until=usable_until,
         confirmer=confirmer.meta.name if confirmer else "",
         confirmation=confirmation,
+        shared_agent=_is_shared(request.requester, snapshot, who),
     )
 
 
@@ -278,21 +281,34 @@ def _collect_votes(
 def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:
     """Whether one of the approvers might be behind the request without our knowing (invariant 3).
 
-    That is so for three kinds of requester:
+    That is so for four kinds of requester:
 
     1. A machine.
     2. A person whose username no Reviewer has, as with a shared admin account.
     3. An agent that uses its sponsor's username (`sponsorFrom: Username`), if no Reviewer has it.
+    4. A shared agent.
 
     `requester` is as the change request has recorded it. `who` is the requester as identified now,
     and is None outside of a decision.
     """
     if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
         return True
+    if _is_shared(requester, snapshot, who):
+        return True
     if not requester.agents:
         return not _is_registered(requester.username, snapshot)
     agent = who if isinstance(who, Agent) else requester
     return agent.username in agent.sponsors and not _is_registered(agent.username, snapshot)
+
+
+def _is_shared(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:
+    """Whether an AgentIdentity that the request names, or that matches its sender now, is shared."""
+    named = (snapshot.identities.get(name) for name in requester.agents)
+    return (
+        any(identity and identity.shared for identity in named)
+        or is_shared_agent(snapshot.directory.identify_username(requester.username))
+        or is_shared_agent(who)
+    )
 
 
 def _is_registered(username: str, snapshot: Snapshot) -> bool:

@@ -173,6 +173,7 @@ def list_changes_weakening_agent_identity(
             set(old.sponsors) != set(new.sponsors)
             or old.sponsor_from_username != new.sponsor_from_username,
         ),
+        ("the agent is no longer shared", old.shared and not new.shared),
         ("a suspended agent is resumed", old.suspension is not None and new.suspension is None),
     )
     return tuple(phrase for phrase, weaker in rules if weaker)

@@ -114,7 +114,7 @@ def _format_event(record: JsonObject) -> str:
 def _format_requester(record: JsonObject) -> str:
     agents = _join_list_field(record, "agents")
     return (
-        f"{agents} (run by {_join_list_field(record, 'sponsors')})"
+        f"{agents} (sponsored by {_join_list_field(record, 'sponsors')})"
         if agents
         else get_string(record, "user")
     )

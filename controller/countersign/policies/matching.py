@@ -14,6 +14,7 @@ from typing import Final
 
 from countersign.api.names import PERSON_PREFIX
 from countersign.api.types import (
+    AgentIdentity,
     ProtectedEnvironment,
     Selector,
     SelectorRequirement,
@@ -28,6 +29,7 @@ from countersign.decision.identify import (
 )
 from countersign.kube.cel import (
     FALSE,
+    TRUE,
     join_with_and,
     join_with_or,
     negate,
@@ -37,6 +39,7 @@ from countersign.kube.cel import (
 
 USERNAME: Final = 'request.userInfo.?username.orValue("")'
 _IS_MACHINE_USERNAME: Final = f"{USERNAME}.matches({quote_string(MACHINE_USERNAME_PATTERN)})"
+_MAX_SHARED_AGENTS_LENGTH: Final = 4000  # characters of CEL, enough for about 40 ServiceAccounts
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 
@@ -138,6 +141,15 @@ def build_subject_match_cel(
         for key, patterns in sorted(subject.extra.items())
     ]
     return join_with_and(*conditions) if len(conditions) > 1 else conditions[0]
+
+
+def build_is_shared_agent_cel(identities: Iterable[AgentIdentity]) -> str:
+    """CEL: whether an agent is shared. If the list would be too long, every agent counts."""
+    subjects = [subject for each in identities if each.shared for subject in each.subjects]
+    expression = join_with_or(*sorted(map(build_subject_match_cel, subjects)))
+    if len(expression) > _MAX_SHARED_AGENTS_LENGTH:
+        return TRUE
+    return expression
 
 
 def _build_name_match_cel(subject: Subject, requester: RequesterFields) -> str:

@@ -13,7 +13,7 @@ change, since an agent could hide them behind many lines.
 from datetime import datetime
 from typing import Final
 
-from countersign.api.outcomes import Outcome, UsageState
+from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, UsageState
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
@@ -198,7 +198,11 @@ def format_requester(change_request: RequestView) -> str:
     requester = change_request.requester
     who = f"Agent {requester.short_name}" if requester.agents else requester.username
     sponsors = format_truncated_list(requester.sponsors, 3)
-    return f"{who}, sponsored by {sponsors}" if sponsors else who
+    if sponsors:
+        who += f", sponsored by {sponsors}"
+    if change_request.is_from_shared_agent:
+        who += f". {SHARED_AGENT_NOTE}"
+    return who
 
 
 def quote_requester_reason(change_request: RequestView) -> str:

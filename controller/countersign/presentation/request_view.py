@@ -159,6 +159,7 @@ class RequestView(NamedTuple):
     approved: int
     required: int
     """The quorum now, which may differ from the one at the request's creation."""
+    is_from_shared_agent: bool
     approvals: tuple[ApprovalView, ...]
     eligible_reviewers: tuple[str, ...] | None
     """None until the operator has written the status."""
@@ -266,6 +267,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         condition_reasons=frozenset(each.reason for each in conditions.values()),
         approved=get_mapping(status, "quorum").get("approved", len(approvals)),
         required=get_mapping(status, "quorum").get("required", spec.get("required", 1)),
+        is_from_shared_agent=get_mapping(status, "quorum").get("sharedAgent") is True,
         approvals=approvals,
         eligible_reviewers=(
             tuple(get_list(status, "eligibleReviewers")) if "eligibleReviewers" in status else None

@@ -137,7 +137,12 @@ def _warn_about_protection(request: RequestView) -> Iterator[RequestWarning]:
         if not all(map(ends_lockdown, spec)):
             yield RequestWarning("Changes protection", ("It may weaken a ProtectedEnvironment.",))
     if kind is RequestKind.UPDATE_AGENT:
-        if spec:
+        if any(line.startswith("spec.shared") for line in spec):
+            yield RequestWarning(
+                "Changes protection",
+                ("An agent that is not shared needs one approval fewer, and has own work.",),
+            )
+        if any(not line.startswith("spec.shared") for line in spec):
             yield RequestWarning(
                 "Changes protection", ("It changes who counts as an agent or its sponsor.",)
             )

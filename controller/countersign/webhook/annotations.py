@@ -64,7 +64,7 @@ def _build_agent_warning(who: Actor, answer: AdmissionAnswer, *, dry_run: bool) 
     elif answer.allowed:  # `--warnings-as-errors` would make the request fail
         return ()
     return (
-        f"countersign: recognised as agent {', '.join(who.identities)}, run by {', '.join(who.sponsors)}{note}",
+        f"countersign: recognised as agent {', '.join(who.identities)}, sponsored by {', '.join(who.sponsors)}{note}",
     )
 
 

@@ -203,6 +203,7 @@ def test_existing_reviewer_is_found_by_username_whatever_its_object_name(keys):
             ["add", "agent", "bot", "--account", "bot"],
             "use the form NAMESPACE/NAME, such as ci/bot",
         ),
+        (["add", "agent", "bot", "--group", "bots", "--shared"], "remove --shared"),
         (["add", "agent", "bot", "--account", "ci/bot", "-n", "x"], "do not change permissions"),
         (["add", "agent", "bot", "--group", "via-agent", "-n", "x"], "do not change permissions"),
         (

@@ -158,13 +158,28 @@ def test_add_agent_reports_a_missing_or_invalid_file_of_people(capsys, tmp_path,
     assert says in capsys.readouterr().err
 
 
-def test_registering_an_existing_service_account_leaves_its_rbac_alone(capsys):
-    (identity,) = print_manifests(
+def test_registering_an_existing_service_account_grants_only_access_to_change_requests(capsys):
+    identity, binding = print_manifests(
         capsys, "add", "agent", "release", "--sponsor=alice", "--account=ci/bot"
     )
     assert parse_agent_identity(identity).subjects == (
         Subject(SubjectKind.SERVICE_ACCOUNT, "bot", "ci"),
     )
+    assert "shared" not in identity["spec"]
+    assert binding["roleRef"]["name"] == "countersign-agent-requests"
+    assert binding["subjects"] == identity["spec"]["subjects"]
+
+
+def test_all_accounts_of_a_namespace_are_bound_by_their_group(capsys):
+    _, binding = print_manifests(capsys, "add", "agent", "ci", "--sponsor=alice", "--account=ci/*")
+    assert [each["name"] for each in binding["subjects"]] == ["system:serviceaccounts:ci"]
+
+
+@pytest.mark.parametrize("flag", ["--account=ci/bot", "--namespace=shop"])
+def test_shared_flag_sets_the_field(capsys, flag):
+    printed = print_manifests(capsys, "add", "agent", "bot", "--sponsor=alice", "--shared", flag)
+    [identity] = [each for each in printed if each["kind"] == "AgentIdentity"]
+    assert parse_agent_identity(identity).shared
 
 
 def test_group_flag_registers_agents_by_group_membership(capsys):

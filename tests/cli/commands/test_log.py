@@ -144,12 +144,12 @@ class TestShow:
         assert self.run_show(capsys, write_log_file(tmp_path, log)) == [
             "2026-11-22 20:00:00  Started              a, version 0.1.0",
             '2026-11-22 20:00:01  {"lockdownLifted":"one"}',
-            "2026-11-22 21:00:00  Refuse  Pending      kiro (run by alice): DELETE namespaces payments (delete-namespace-payments-3f9a1c2e)",
+            "2026-11-22 21:00:00  Refuse  Pending      kiro (sponsored by alice): DELETE namespaces payments (delete-namespace-payments-3f9a1c2e)",
             "2026-11-22 21:00:00  Allow   Submitted    bob@example.com: Approve delete-namespace-payments-3f9a1c2e",
-            "2026-11-22 21:00:00  Allow   Approved     kiro (run by alice): DELETE namespaces payments "
+            "2026-11-22 21:00:00  Allow   Approved     kiro (sponsored by alice): DELETE namespaces payments "
             "(delete-namespace-payments-3f9a1c2e), approved by bob, carol",
-            "2026-11-22 21:00:00  Refuse  DryRun       kiro (run by alice): DELETE persistentvolumeclaims shop/data (dry run)",
-            "2026-11-22 21:00:00  Deny    Kubelet      kiro (run by alice): get /logs",
+            "2026-11-22 21:00:00  Refuse  DryRun       kiro (sponsored by alice): DELETE persistentvolumeclaims shop/data (dry run)",
+            "2026-11-22 21:00:00  Deny    Kubelet      kiro (sponsored by alice): get /logs",
         ]
 
     @pytest.mark.parametrize("end", [",", " ,\r", "]", "],"])

@@ -27,13 +27,18 @@ def test_pending_request_notification_has_all_a_reviewer_needs_to_act():
     assert news.text.splitlines() == [
         "Environment: default",
         "Usage: In use: 3 of 3 pods ready. Checked just now.",
-        "kiro, run by alice, requested it.",
+        "kiro, sponsored by alice, requested it.",
         "Deletes: Permanently lost: load balancer payments/web. 1 Deployment. Restorable until 2026-11-29, then lost. Secrets: cannot be listed.",
         "Review it before 2026-11-23 12:00:00 UTC:",
         f"kubectl countersign approve {REQUEST.meta.name}",
         "Reason given by the requester (not verified): \"the 'stack' is wedged\"",
     ]
     assert news.needs_action
+
+
+def test_notification_says_why_a_shared_agent_needs_two_approvals():
+    status = {**WAITS, "quorum": {"approved": 0, "required": 2, "sharedAgent": True}}
+    assert "needs one extra approval" in build_request_notification(REQUEST, status, "", NOW).text
 
 
 @pytest.mark.parametrize(

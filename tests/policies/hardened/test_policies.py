@@ -248,6 +248,9 @@ class TestDestructiveUpdates:
         assert_denied_only_if_hardened(replace(zero, creator=ALICE), "zero")
         older = compile_admission_objects(replace(SITE, mutating=False), IDENTITIES, (DEFAULT,))
         assert_allowed(zero, built=older)
+        shared = [replace(each, shared=True) for each in IDENTITIES]
+        for_team = compile_admission_objects(SITE, shared, (DEFAULT,))
+        assert_denied_only_if_hardened(zero, "zero", built=for_team)
         never = compile_admission_objects(SITE, IDENTITIES, (replace(DEFAULT, own_work=None),))
         assert_denied_only_if_hardened(zero, "zero", built=never)
 

@@ -5,7 +5,7 @@ Also defines the subjects, which an environment's `except` list uses too.
 
 from typing import Annotated, Literal
 
-from pydantic import Field, ValidationError
+from pydantic import Field, StrictBool, ValidationError
 
 from countersign.api.suspension import ANNOTATION_RESUMED, MAX_REASON, is_suspended
 from countersign.api.types import AgentIdentity, Subject, SubjectKind, Suspension
@@ -108,6 +108,13 @@ class AgentIdentitySpec(Closed):
         Literal["Username"] | None,
         Field(
             description="Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor."
+        ),
+    ] = None
+    # No default in the CRD: the API server would add it to objects that older versions must read.
+    shared: Annotated[
+        StrictBool | None,
+        Field(
+            description="Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and it has no own work."
         ),
     ] = None
     subjects: Annotated[
@@ -269,6 +276,7 @@ def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
         subjects=tuple(subject.to_subject() for subject in spec.subjects),
         sponsors=spec.sponsors,
         sponsor_from_username=spec.sponsor_from == "Username",
+        shared=bool(spec.shared),
         suspension=suspension if is_active else None,
         ended_suspension=None if is_active else suspension,
         in_force=is_in_force(obj),

@@ -254,6 +254,10 @@ class QuorumModel(Closed):
 
     approved: Annotated[Count, Field(description="How many approvals count now.")]
     required: Annotated[Count, Field(description="How many approvals are required now.")]
+    shared_agent: Annotated[
+        bool | None,
+        Field(description="True if one of them is required because the agent is shared."),
+    ] = None
 
 
 class ReviewModel(Closed):

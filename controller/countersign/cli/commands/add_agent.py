@@ -17,6 +17,7 @@ from countersign.cli.agent_setup import (
     AGENTS_NAMESPACE,
     build_agent_manifests,
     build_change_request_role_binding,
+    build_existing_account_manifests,
     build_group_agent_manifests,
     derive_personal_agent_name,
 )
@@ -27,6 +28,7 @@ from countersign.cli.apply import (
     is_dry_run,
 )
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
+from countersign.cli.existing_account import list_registration_warnings, may_apply_binding
 from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects
 from countersign.cli.people_file import read_usernames
 from countersign.cli.program_name import get_program_name
@@ -42,7 +44,8 @@ _EXAMPLES: Final = """\
   {program} add agent kiro --sponsor frank@example.com   make Frank its sponsor, who can start it with `run`
   {program} add agent claude --each people.txt           create one agent per person in a file: claude-frank, claude-erin
   {program} add agent assisted --group via-agent         treat users in this group as agents; they keep their permissions
-  {program} add agent bot --account ci/bot --sponsor bob register an existing ServiceAccount; it keeps its permissions"""
+  {program} add agent bot --account ci/bot --sponsor bob register an existing ServiceAccount; it keeps its permissions
+  {program} add agent mcp --account mcp/server --shared  register an agent that a whole team can prompt"""
 
 
 def agent_command(arguments: Sequence[str]) -> int:
@@ -86,7 +89,12 @@ def agent_command(arguments: Sequence[str]) -> int:
     others.add_argument(
         "--account",
         metavar="NAMESPACE/NAME",
-        help="use this existing ServiceAccount, which keeps its permissions",
+        help="use this existing ServiceAccount, which keeps its permissions and gets access to change requests",
+    )
+    parser.add_argument(
+        "--shared",
+        action="store_true",
+        help="people other than its sponsors can prompt it: its requests need one extra approval, and it has no own work",
     )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
@@ -96,6 +104,8 @@ def agent_command(arguments: Sequence[str]) -> int:
         parser.error(
             "with --each and --group, each person is the sponsor of their own agent: remove --sponsor"
         )
+    if (options.each or options.group) and options.shared:
+        parser.error("with --each and --group, each person has their own agent: remove --shared")
     namespace, _, account = (options.account or "").partition("/")
     if options.account and not (namespace and account):
         parser.error(
@@ -114,17 +124,30 @@ def agent_command(arguments: Sequence[str]) -> int:
     if not is_dry_run(options):
         sponsors = select_new_sponsors(build_kubectl(options), options.name, sponsors)
     if options.account:
-        _warn_of_gitops_account(options.account)
-        documents = [
-            each
-            for each in build_agent_manifests(options.name, sponsors)
-            if each["kind"] == "AgentIdentity"
-        ]
-        documents[0]["spec"]["subjects"] = [
-            {"kind": "ServiceAccount", "namespace": namespace, "name": account}
-        ]
-        return apply_or_print_manifests(options, documents)
+        return _register_existing_account(options, sponsors)
     return _apply_or_print_with_namespace(options, _build_single_agent_manifests(options, sponsors))
+
+
+def _register_existing_account(options: argparse.Namespace, sponsors: Sequence[str]) -> int:
+    _warn_of_gitops_account(options.account)
+    identity, binding = build_existing_account_manifests(
+        options.name, sponsors, options.account, shared=options.shared
+    )
+    documents = [identity, binding]
+    if is_dry_run(options):
+        return apply_or_print_manifests(options, documents)
+    cluster = build_kubectl(options)
+    warnings = []
+    if not may_apply_binding(cluster, binding):
+        documents.remove(binding)
+        warnings.append(
+            f"You may not bind roles. So that the agent can read its change requests, ask a cluster administrator to bind the ClusterRole countersign-agent-requests to {options.account}."
+        )
+    status = apply_or_print_manifests(options, documents)
+    warnings += list_registration_warnings(cluster, identity)
+    for line in warnings:
+        Terminal(sys.stderr).print_line(style_yellow(line))
+    return status
 
 
 def _apply_or_print_with_namespace(
@@ -169,6 +192,7 @@ def _build_single_agent_manifests(
         create_namespace=True,
         allowed_namespaces=options.namespace,
         users_who_may_run=starters,
+        shared=options.shared,
     )
     if (
         is_live

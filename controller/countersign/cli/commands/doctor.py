@@ -144,6 +144,7 @@ def collect_findings(
     Raises KubectlError if Countersign's custom resources cannot be read.
     """
     from countersign.cli.commands.doctor_namespaces import check_agents_watch_their_namespaces  # noqa: PLC0415  # Imported lazily, like the next
+    from countersign.cli.commands.doctor_people import check_people  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor_proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
         check_deletion_is_denied,
         has_webhook_configuration,
@@ -247,6 +248,7 @@ def collect_findings(
         *warn_of_environments_without_namespaces(sorted(empty - {_SYSTEM_ENVIRONMENT})),
         *check_namespace_owners(namespaces or (), ours),
         *_check_status_conditions(agents, "agent"),
+        *check_people(cluster, objects, now),
         *check_suspensions(identities),
         *check_agents_watch_their_namespaces(cluster, agents),
         *_check_agents_for_rbac_bypasses(agents),

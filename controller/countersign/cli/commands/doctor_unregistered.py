@@ -1,18 +1,18 @@
 """The `doctor` check for agents that have permissions, but no AgentIdentity."""
 
 from collections.abc import Iterator
-from functools import partial
 
-from countersign.api.names import MANUAL, RBAC
+from countersign.api.names import MANUAL
 from countersign.api.types import Cluster
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment, parse_namespace
+from countersign.cli.access import fetch_rbac
 from countersign.cli.commands.doctor_setup import (
     MAX_NAMES_LISTED,
     ClusterObjects,
     Finding,
     FindingState,
 )
-from countersign.cli.kubectl import KubectlClient, list_if_allowed, run_concurrently
+from countersign.cli.kubectl import KubectlClient
 from countersign.decision.identify import Agent
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import get_name, get_namespace
@@ -38,24 +38,17 @@ def check_unregistered_agents(cluster: KubectlClient, objects: ClusterObjects) -
     unregistered = [each for each in accounts if _is_unregistered_agent(each, snapshot)]
     if not unregistered:
         return
-    plurals = ("roles", "clusterroles", "rolebindings", "clusterrolebindings")
-    listed = run_concurrently(
-        *(
-            partial(list_if_allowed, cluster, f"{each}.{RBAC}", "--all-namespaces")
-            for each in plurals
-        )
-    )
-    if None in listed:
+    rbac = fetch_rbac(cluster)
+    if rbac is None:
         yield Finding(
             FindingState.CHECK,
             "You may not list roles and bindings, so the unregistered ServiceAccounts in namespaces of agents were not checked.",
             "run doctor as a cluster administrator",
         )
         return
-    roles, cluster_roles, bindings, cluster_bindings = listed
     privileged = find_privileged_accounts_for_environments(
-        dict(map(parse_role, [*roles, *cluster_roles])),
-        map(parse_binding, [*bindings, *cluster_bindings]),
+        dict(map(parse_role, rbac.roles)),
+        map(parse_binding, rbac.bindings),
         snapshot.identities.values(),
         snapshot.environments.values(),
     )

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.api.outcomes import Outcome, ReviewerVerdict
+from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import SCALABLE_KINDS, SERVICES
 from countersign.api.types import Approval, ChangeRequest
 from countersign.api.v1alpha1 import render_change_request
@@ -63,7 +63,7 @@ def build_request_notification(
         )
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
-    sponsors = f", run by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
+    sponsors = f", sponsored by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
     lines = [
         *_format_request_details(_list_facts(view, now)),
         escape_markup(f"{who}{sponsors} requested it."),
@@ -197,6 +197,7 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
     listed = _join_truncated(["".join(line) for line in changes.lines])
     return [
         describe_environments(request),
+        make_titled_fact("Approvals", SHARED_AGENT_NOTE * request.is_from_shared_agent),
         *(Fact(WARNING, [each.line]) for each in list_warnings(request, now)),
         describe_whether_target_is_in_use(request, now),
         make_titled_fact(changes.title, listed),

@@ -7,7 +7,7 @@ from typing import Any, Final
 from countersign.api import sentences
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
 from countersign.api.names import GROUP, REASON_TARGET_CHANGED, VERSION
-from countersign.api.outcomes import Outcome, ReviewerVerdict
+from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES, SCALABLE_KINDS, SERVICES
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
@@ -184,10 +184,10 @@ def determine_change_request_outcome(
             passed_over = next(
                 (f" One Approval does not count: {why}" for why in tally.invalid.values()), ""
             )
-            return RequestOutcome(
-                Outcome.PENDING,
-                f"Waiting for {missing}{_format_environments_lacking_approvals(state)}.{passed_over}",
-            )
+            message = f"Waiting for {missing}{_format_environments_lacking_approvals(state)}."
+            if tally.shared_agent:
+                message += f" {SHARED_AGENT_NOTE}"
+            return RequestOutcome(Outcome.PENDING, message + passed_over)
         case RequestPhase.USABLE:
             until = state.tally.usable_until
             assert until is not None
@@ -245,7 +245,11 @@ def build_change_request_status_update(
         "cause": request_outcome.cause.value if request_outcome.cause else "",
         **impact,
         "signed": _format_approval_count(tally),
-        "quorum": {"approved": tally.displayed_approval_count, "required": tally.required},
+        "quorum": {
+            "approved": tally.displayed_approval_count,
+            "required": tally.required,
+            "sharedAgent": tally.shared_agent,
+        },
         "approvals": [_render_vote(vote) for vote in tally.votes],
         "eligibleReviewers": list(tally.eligible),
         "confirmer": tally.confirmer,

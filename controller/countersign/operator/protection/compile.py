@@ -91,7 +91,7 @@ def build_admission_objects(
             cluster_config, ordered, reviewers, agents=bool(shards)
         ),
         *build_retained_volume_policies(cluster_config, shards),
-        *build_destructive_update_policies(cluster_config, shards, ordered),
+        *build_destructive_update_policies(cluster_config, shards, ordered, identities),
         *build_controller_account_policies(cluster_config, shards),
         *build_agent_token_policies(cluster_config, identities, ordered, reviewers),
         configuration,

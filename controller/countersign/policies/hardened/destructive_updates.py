@@ -13,9 +13,13 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.api.protected_kinds import DATA_KINDS, RUNNING_KINDS, SCALABLE_KINDS
-from countersign.api.types import Mode, Profile, ProtectedEnvironment
+from countersign.api.types import AgentIdentity, Mode, Profile, ProtectedEnvironment
 from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate, quote_string
-from countersign.policies.matching import USERNAME, build_environment_covers_namespace_cel
+from countersign.policies.matching import (
+    USERNAME,
+    build_environment_covers_namespace_cel,
+    build_is_shared_agent_cel,
+)
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -45,6 +49,7 @@ def build_destructive_update_policies(
     cluster_config: ClusterConfig,
     agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
+    identities: Sequence[AgentIdentity],
 ) -> list[AdmissionObject]:
     """Build the policies of the hardened profile. The standard profile has none."""
     if cluster_config.profile is not Profile.HARDENED:
@@ -52,7 +57,7 @@ def build_destructive_update_policies(
     enforced = [environment for environment in environments if environment.mode is Mode.ENFORCE]
     return (
         [
-            *_build_workload_policy(cluster_config, agent_shards, enforced),
+            *_build_workload_policy(cluster_config, agent_shards, enforced, identities),
             *_build_crd_policy(cluster_config, agent_shards),
         ]
         if agent_shards and enforced
@@ -64,6 +69,7 @@ def _build_workload_policy(
     cluster_config: ClusterConfig,
     agent_shards: Sequence[AgentShard],
     environments: Sequence[ProtectedEnvironment],
+    identities: Sequence[AgentIdentity],
 ) -> list[AdmissionObject]:
     protected_kinds = [
         *DATA_KINDS,
@@ -94,6 +100,7 @@ def _build_workload_policy(
         ],
         "variables": [
             *build_is_agent_variable_after_match(agent_shards),
+            build_variable("shared", build_is_shared_agent_cel(identities)),
             build_variable("held", _build_protected_namespace_cel(cluster_config, environments)),
         ],
         "validations": [
@@ -154,7 +161,7 @@ def _build_protected_namespace_cel(
 def _build_namespace_created_by_agent_cel(
     cluster_config: ClusterConfig, max_age: timedelta | None
 ) -> str:
-    """CEL: whether the agent created the namespace recently.
+    """CEL: whether the agent created the namespace recently, and is not shared.
 
     CEL has no clock, so the operator updates the time every 15 minutes.
     """
@@ -162,6 +169,7 @@ def _build_namespace_created_by_agent_cel(
         return FALSE
     since = cluster_config.now - max_age
     return join_with_and(
+        "!variables.shared",
         f'{_NAMESPACE}.metadata.?annotations[?{quote_string(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
         # At run time creationTimestamp is a string, although its declared type is a timestamp
         # (k8s.io/apiserver pkg/admission/plugin/cel/compile.go).

@@ -1,0 +1,56 @@
+"""A fake cluster as `add` leaves it: three reviewers, and Alice's agent kiro in the namespace shop."""
+
+import io
+from datetime import UTC, datetime
+
+from countersign.api.names import API_VERSION, GROUP
+from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.commands.add import build_reviewer_manifests
+from countersign.cli.public_keys import KeyExpiry
+from countersign.cli.terminal import Terminal
+from tests.support.fake_kubectl import FakeKubectl
+from tests.support.objects import get_software_key
+
+NOW = datetime(2026, 11, 22, 21, 0, tzinfo=UTC)
+
+
+def build_environment(name, required=1, **spec):
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "ProtectedEnvironment",
+        "metadata": {"name": name},
+        "spec": {"protectFrom": "Agents", "approvals": {"required": required}, **spec},
+    }
+
+
+def build_role(name, verb, resource, group=""):
+    rule = {"apiGroups": [group], "resources": [resource], "verbs": [verb]}
+    return {"kind": "ClusterRole", "metadata": {"name": name}, "rules": [rule]}
+
+
+def build_team(*more):
+    objects = [
+        build_environment("default", registration="Closed"),
+        build_role("countersign-agent", "delete", "services"),
+        build_role("countersign-agent-requests", "patch", "changerequests", GROUP),
+        *build_agent_manifests(
+            "kiro",
+            ["alice"],
+            create_namespace=True,
+            allowed_namespaces=["shop"],
+            users_who_may_run=["alice@example.com"],
+        ),
+    ]
+    for name in ("shop", "vault"):
+        objects += [{"kind": "Namespace", "metadata": {"name": name, "labels": {"name": name}}}]
+    expiry = KeyExpiry.from_lifetime(None, NOW)
+    for name in ("alice", "bob", "carol"):
+        key = get_software_key(name).public_key
+        objects += build_reviewer_manifests(
+            f"{name}@example.com", key, [], [], {}, Terminal(io.StringIO()), expiry
+        )
+    return FakeKubectl(*objects, *more)
+
+
+def get_spec(cluster, plural, name):
+    return cluster.objects[plural, "", name]["spec"]

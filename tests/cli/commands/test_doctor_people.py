@@ -1,0 +1,58 @@
+import pytest
+
+from countersign.cli.agent_setup import build_agent_manifests, build_group_agent_manifests
+from countersign.cli.commands.doctor_people import check_people
+from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
+from countersign.cli.kubectl import list_objects
+from tests.cli.commands._team import NOW, build_environment, build_team, get_spec
+
+
+def check(cluster):
+    kinds = ("protectedenvironments", "agentidentities", "namespaces", "serviceaccounts")
+    objects = ClusterObjects("countersign", *(list_objects(cluster, each) for each in kinds))
+    return list(check_people(cluster, objects, NOW))
+
+
+@pytest.mark.parametrize(
+    ("spec", "shortfall"),
+    [
+        ({"shared": True}, ""),
+        ({"sponsors": ["alice", "bob"]}, ""),
+        ({"sponsors": ["alice", "bob"], "shared": True}, "2. Eligible: carol."),
+        ({"sponsors": ["alice", "Bob@example.com", "carol"]}, "1. Eligible: none."),
+    ],
+)
+def test_doctor_fails_if_an_agent_cannot_reach_its_quorum(spec, shortfall):
+    cluster = build_team()
+    get_spec(cluster, "agentidentities", "kiro").update(spec)
+    line = f"agent kiro in environment default. Reviewers needed: {shortfall}"
+    expected = [(FindingState.FAILED, (line,))] if shortfall else []
+    assert [(each.state, each.details) for each in check(cluster)] == expected
+
+
+def test_doctor_only_warns_while_registration_is_open():
+    cluster = build_team(build_environment("default", required=3, registration="Open"))
+    assert [each.state for each in check(cluster)] == [FindingState.CHECK]
+
+
+@pytest.mark.parametrize(
+    ("namespace", "mode", "fails"),
+    [("shop", "Enforce", True), ("shop", "Audit", False), ("vault", "Enforce", False)],
+)
+def test_only_enforcing_environments_in_which_the_agent_works_count(namespace, mode, fails):
+    selected = {"selector": {"matchLabels": {"name": namespace}}}
+    cluster = build_team(build_environment("strict", required=3, mode=mode, namespaces=selected))
+    assert bool(check(cluster)) == fails
+
+
+def test_sponsors_of_an_identity_for_the_whole_namespace_cannot_approve_either():
+    wide = build_agent_manifests("all", ["bob", "carol"])[1]
+    wide["spec"]["subjects"][0]["name"] = "*"
+    [finding] = check(build_team(wide))
+    assert any(line.startswith("agent kiro ") for line in finding.details)
+
+
+def test_agent_with_a_persons_username_needs_a_spare_reviewer():
+    agent = build_group_agent_manifests("assisted", "via-agent")
+    [finding] = check(build_team(*agent, build_environment("default", required=3)))
+    assert "agent assisted in environment default. Reviewers needed: 4." in finding.details[0]
