@@ -174,6 +174,12 @@ def test_exempt_deletion_is_allowed_without_a_copy(kept, exempt):
     assert kept.delete("key", "secrets")["allowed"]
 
 
+def test_shared_agents_object_is_not_exempt(kept):
+    kept.create("key", "secrets", data={"a": random_text(1_045_000)}, by=KIRO)
+    kept.story.update_spec("agentidentities", "kiro", shared=True)
+    assert "too large" in get_denial(kept.delete("key", "secrets"))
+
+
 def test_name_and_labels_of_a_helm_record_exempt_nothing(kept):
     name = "sh.helm.release.v1.shop.v1"
     kept.create(name, "secrets", data={"a": random_text(1_045_000)}, labels={"owner": "helm"})

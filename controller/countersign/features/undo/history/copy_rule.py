@@ -9,7 +9,7 @@ from typing import Final
 from countersign.api.protected_kinds import SECRETS
 from countersign.api.types import Mode, Target
 from countersign.decision import denial
-from countersign.decision.identify import Agent
+from countersign.decision.identify import Agent, is_shared_agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
@@ -96,6 +96,8 @@ class CopyRule:
             identify_destroyed_part(request) or gains_owner(request) or becomes_ephemeral(request)
         ):
             return False
+        if is_shared_agent(snapshot.identify(request.user)):
+            return True
         with suppress(ApiError):
             return not await self._creations.is_requester_creator(request)
         return True
