@@ -18,7 +18,7 @@ from tests.controlplane import chart, waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import CHART, NAMESPACE, RELEASE
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import DEFAULT, manifest, unique_name
+from tests.controlplane.objects import DEFAULT, manifest, unique_name, volume
 from tests.controlplane.paths import ROOT
 from tests.e2e import _life
 from tests.e2e._life import Inventory, survives_uninstall
@@ -367,7 +367,9 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
     added = {
         "apiVersion": "v1",
         "kind": "List",
-        "items": build_agent_manifests("scout", ["alice"], allowed_namespaces=["default"]),
+        "items": build_agent_manifests(
+            "scout", ["alice"], allowed_namespaces=["default"], users_who_may_run=["alice"]
+        ),
     }
     own.kubectl("admin", "apply", "-f", "-", stdin=json.dumps(added)).check_returncode()
     touch = {"metadata": {"annotations": {"touched": "yes"}}}
@@ -390,8 +392,16 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
         )
     _life.stop_processes(own)
     assert "bob" in list_names(own, "reviewers")
+    retained = volume("left-behind")
+    retained["metadata"]["labels"] = {f"{OURS}/kept": "true"}
+    waiting.until(
+        lambda: own.api.request("POST", path("persistentvolumes"), retained).ok,
+        "no policy was left",
+    )
     done = run_as(own, "alice", REMOVE_RECORDS, answer="y\n")
     assert done.returncode == 0, done.stderr
+    assert "left-behind" in done.stdout
+    own.api.delete(path("persistentvolumes", "left-behind"))
     assert (
         f"on {run_as(own, 'alice', 'kubectl', 'config', 'current-context').stdout.strip()}."
         in done.stdout
