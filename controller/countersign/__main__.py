@@ -29,6 +29,8 @@ _COMMANDS: Final = {
     "report": "countersign.cli.commands.report:report_command",
     "add reviewer": "countersign.cli.commands.add:reviewer_command",
     "add agent": "countersign.cli.commands.add_agent:agent_command",
+    "remove reviewer": "countersign.cli.commands.remove:reviewer_command",
+    "remove agent": "countersign.cli.commands.remove:agent_command",
     "protect": "countersign.cli.commands.protect:protect_command",
     "run": "countersign.app.plugin:run_command",
     "kubeconfig": "countersign.cli.commands.run:kubeconfig_command",
@@ -52,6 +54,7 @@ Only the module of the given command is loaded, so that `kubectl countersign` st
 """
 _SUBCOMMANDS: Final = {
     "add": tuple(name.removeprefix("add ") for name in _COMMANDS if name.startswith("add ")),
+    "remove": ("reviewer", "agent"),
     "log": ("show", "verify"),
 }
 """Commands that have subcommands."""
@@ -90,6 +93,7 @@ Respond to an incident:
 
 Administer Countersign:
   add                register a reviewer, an agent or a cloud account
+  remove             remove a reviewer or an agent, with the permissions that add gave them
   protect            set how many approvals a namespace requires, and from whom
   doctor             verify that protection is in force, and list open problems
   posture            show how agents could bypass Countersign with their permissions

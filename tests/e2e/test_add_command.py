@@ -148,3 +148,31 @@ def test_agent_owner_registers_an_account_although_they_may_bind_no_role(cluster
         assert "to bind the ClusterRole countersign-agent-requests" in added.text
     finally:
         cluster.remove(path("agentidentities", name))
+
+
+@pytest.mark.nightly(reason="registers a reviewer and an agent, and removes both")
+def test_leaver_cannot_run_her_agent_and_its_removal_needs_the_usual_approval(cluster, alice):
+    name = cluster.namespace("leaver")
+    username = f"{name}@example.com"
+    cluster.register(manifest("Reviewer", name, {"usernames": [username]}))
+    sponsors = f"--sponsor {name} --sponsor alice"
+    assert alice.run(f"kubectl countersign add agent {name} -n {name} {sponsors} --yes").code == 0
+
+    removed = alice.run(f"kubectl countersign remove reviewer {name}", answers=[(APPLY, "y")])
+    assert removed.code == 0, removed.text
+    token = cluster.kubectl("admin", f"--as={username}", "-n", "agents", "create", "token", name)
+    assert "cannot create" in token.stderr
+    assert alice.run(f"kubectl countersign kubeconfig {name}").code == 0
+
+    command = f"kubectl countersign remove agent {name} --yes"
+    with cluster.protected(protect_from="People"):
+        held = alice.run(command)
+        assert held.code == 1, held.text
+        assert not cluster.api.exists(path("serviceaccounts", name, namespace="agents"))
+        assert cluster.api.exists(path("agentidentities", name))
+        cluster.approve(parse_pending_request_name(held.text), "bob")
+        done = alice.run(command)
+        assert done.code == 0, done.text
+    kinds = "agentidentities,reviewers,roles,rolebindings,clusterroles,clusterrolebindings"
+    assert name not in cluster.kubectl("admin", "get", kinds, "-A", "-o", "name").stdout
+    assert cluster.api.exists(path("namespaces", name))

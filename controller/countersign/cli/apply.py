@@ -102,7 +102,7 @@ def apply_manifests(
     """
     *live, context = run_concurrently(
         *(partial(get_existing_object, cluster, document) for document in documents),
-        partial(_get_context_name, cluster),
+        partial(get_context_name, cluster),
     )
     merged = [
         _merge_with_existing(old, document, replace=replace)
@@ -199,7 +199,7 @@ def _dry_run_patch(cluster: KubectlClient, document: JsonObject) -> None:
     try:
         cluster.run_text(
             "patch",
-            _derive_resource_name(document),
+            derive_resource_name(document),
             name,
             "--type=merge",
             f"--patch={patch}",
@@ -225,7 +225,7 @@ def _wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
         cluster.run_text(
             "wait",
             "--for=condition=InForce",
-            f"{_derive_resource_name(document)}/{name}",
+            f"{derive_resource_name(document)}/{name}",
             "--timeout=60s",
         )
     except KubectlError as error:
@@ -247,7 +247,7 @@ def get_existing_object(cluster: KubectlClient, document: JsonObject) -> JsonObj
     try:
         found: JsonObject = cluster.run_json(
             "get",
-            _derive_resource_name(document),
+            derive_resource_name(document),
             get_name(document),
             *([f"--namespace={namespace}"] if namespace else []),
         )
@@ -322,11 +322,11 @@ def merge_key_lists(old: Sequence[Any], new: Sequence[Any]) -> list[Any]:
     return [*preserved, *(each for each in new if each not in preserved)]
 
 
-def _get_context_name(cluster: KubectlClient) -> str:
+def get_context_name(cluster: KubectlClient) -> str:
     return get_string(load_current_context(cluster), "current-context")
 
 
-def _derive_resource_name(document: JsonObject) -> str:
+def derive_resource_name(document: JsonObject) -> str:
     kind, group = (
         get_string(document, "kind").lower(),
         get_string(document, "apiVersion").rpartition("/")[0],

@@ -28,6 +28,15 @@ def build_role(name, verb, resource, group=""):
     return {"kind": "ClusterRole", "metadata": {"name": name}, "rules": [rule]}
 
 
+def build_binding(name, role, subject):
+    return {
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": name},
+        "roleRef": {"kind": "ClusterRole", "name": role},
+        "subjects": [subject],
+    }
+
+
 def build_team(*more):
     objects = [
         build_environment("default", registration="Closed"),

@@ -64,7 +64,7 @@ def suggest(words, capsys):
 def test_every_suggested_command_completes_its_flags(capsys):
     paths = [[]]
     for name in suggest([""], capsys):
-        subcommands = suggest([name, ""], capsys) if name in ("add", "log") else []
+        subcommands = suggest([name, ""], capsys) if name in ("add", "remove", "log") else []
         paths += [[name, each] for each in subcommands] or [[name]]
     assert ["add", "cloud-account"] in paths
     assert [path for path in paths if "--help" not in suggest([*path, "--"], capsys)] == []

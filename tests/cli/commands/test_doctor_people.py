@@ -4,7 +4,14 @@ from countersign.cli.agent_setup import build_agent_manifests, build_group_agent
 from countersign.cli.commands.doctor_people import check_people
 from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
 from countersign.cli.kubectl import list_objects
-from tests.cli.commands._team import NOW, build_environment, build_team, get_spec
+from tests.cli.commands._team import (
+    NOW,
+    build_binding,
+    build_environment,
+    build_role,
+    build_team,
+    get_spec,
+)
 
 
 def check(cluster):
@@ -46,7 +53,7 @@ def test_only_enforcing_environments_in_which_the_agent_works_count(namespace, m
 
 
 def test_sponsors_of_an_identity_for_the_whole_namespace_cannot_approve_either():
-    wide = build_agent_manifests("all", ["bob", "carol"])[1]
+    wide = build_agent_manifests("all", ["alice", "bob", "carol"])[1]
     wide["spec"]["subjects"][0]["name"] = "*"
     [finding] = check(build_team(wide))
     assert any(line.startswith("agent kiro ") for line in finding.details)
@@ -56,3 +63,19 @@ def test_agent_with_a_persons_username_needs_a_spare_reviewer():
     agent = build_group_agent_manifests("assisted", "via-agent")
     [finding] = check(build_team(*agent, build_environment("default", required=3)))
     assert "agent assisted in environment default. Reviewers needed: 4." in finding.details[0]
+
+
+def test_doctor_names_a_former_sponsor_who_may_still_run_the_agent():
+    cluster = build_team()
+    get_spec(cluster, "agentidentities", "kiro")["sponsors"] = ["bob"]
+    [finding] = check(cluster)
+    assert finding.details == (
+        "agent kiro: alice@example.com, by RoleBinding/run-kiro in agents (Role/run-kiro)",
+    )
+
+
+@pytest.mark.parametrize(("role", "is_named"), [("edit", True), ("cluster-admin", False)])
+def test_doctor_names_groups_that_may_request_tokens_unless_they_are_admins(role, is_named):
+    binding = build_binding("ops", role, {"kind": "Group", "name": "ops"})
+    findings = check(build_team(binding, build_role(role, "create", "serviceaccounts/token")))
+    assert ("agent kiro: group ops" in str(findings)) == is_named

@@ -169,7 +169,7 @@ def find_existing_reviewer(cluster: KubectlClient, name: str) -> JsonObject:
     reviewers = list_objects(cluster, REVIEWERS)
     called = {get_name(each): each for each in reviewers}
     return next(
-        (each for each in reviewers if _is_reviewer_username(name, each)),
+        (each for each in reviewers if is_reviewer_username(name, each)),
         called.get(name) or called.get(derive_reviewer_name(name)) or {},
     )
 
@@ -215,18 +215,18 @@ def build_reviewer_manifests(
         _build_reviewer_manifest(short, **{name: value for name, value in spec.items() if value})
     ]
     if names:
-        documents.append(
-            {
-                "apiVersion": f"{RBAC}/v1",
-                "kind": "ClusterRoleBinding",
-                "metadata": {"name": f"reviewer-{short}"},
-                "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": _REVIEWER_ROLE},
-                "subjects": [
-                    {"apiGroup": RBAC, "kind": "User", "name": username} for username in names
-                ],
-            }
-        )
+        documents.append(build_reviewer_binding(short, names))
     return documents
+
+
+def build_reviewer_binding(name: str, usernames: Sequence[str]) -> Json:
+    return {
+        "apiVersion": f"{RBAC}/v1",
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": f"reviewer-{name}"},
+        "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": _REVIEWER_ROLE},
+        "subjects": [{"apiGroup": RBAC, "kind": "User", "name": each} for each in usernames],
+    }
 
 
 def replace_reviewer_keys(
@@ -278,7 +278,7 @@ def _check_reviewer_is_same_person(name: str, existing_reviewer: JsonObject) -> 
     if (
         existing_reviewer
         and name != get_name(existing_reviewer)
-        and not _is_reviewer_username(name, existing_reviewer)
+        and not is_reviewer_username(name, existing_reviewer)
     ):
         raise CountersignError(
             f"Reviewer {get_name(existing_reviewer)} already exists with other usernames. If this is somebody else, choose another name: "
@@ -286,7 +286,7 @@ def _check_reviewer_is_same_person(name: str, existing_reviewer: JsonObject) -> 
         )
 
 
-def _is_reviewer_username(name: str, reviewer: JsonObject) -> bool:
+def is_reviewer_username(name: str, reviewer: JsonObject) -> bool:
     return casefold_username(name) in map(casefold_username, read_reviewer(reviewer).usernames)
 
 

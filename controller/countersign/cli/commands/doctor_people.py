@@ -1,16 +1,26 @@
-"""The `doctor` checks of the people around each agent."""
+"""The `doctor` checks of who can approve for each agent, and who can run it."""
 
 from collections.abc import Iterator
 from datetime import datetime
 
 from countersign.api.names import MANUAL
-from countersign.cli.access import build_snapshot, fetch_rbac, find_unreachable_quorums
+from countersign.api.types import Subject, SubjectKind
+from countersign.api.usernames import casefold_username
+from countersign.cli.access import (
+    RbacObjects,
+    build_snapshot,
+    fetch_rbac,
+    find_unreachable_quorums,
+    resolve_people,
+)
 from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
 from countersign.cli.kubectl import KubectlClient, list_if_allowed
 from countersign.cli.request_names import REVIEWERS
+from countersign.decision.identify import is_machine_username
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
-from countersign.rbac.evaluate import Rbac
+from countersign.rbac.evaluate import PermissionScope, Rbac, RoleRef, find_permission_scopes
+from countersign.rbac.objects import parse_binding
 
 
 def check_people(
@@ -30,6 +40,7 @@ def check_people(
         objects.identities, reviewers, objects.environments, objects.namespaces
     )
     yield from _check_quorums(snapshot, rbac.parse(), now)
+    yield from _check_who_may_run_agents(snapshot, rbac)
 
 
 def _check_quorums(snapshot: Snapshot, rbac: Rbac, now: datetime) -> Iterator[Finding]:
@@ -45,4 +56,44 @@ def _check_quorums(snapshot: Snapshot, rbac: Rbac, now: datetime) -> Iterator[Fi
         "Too few reviewers can approve the requests of these agents. Sponsors cannot approve, and a shared agent needs one extra approval:",
         f"register more reviewers who are not sponsors: {MANUAL}administration/manage-reviewers.md#add-a-reviewer",
         unreachable,
+    )
+
+
+def _check_who_may_run_agents(snapshot: Snapshot, rbac: RbacObjects) -> Iterator[Finding]:
+    scopes = _find_token_permissions(rbac)
+    lines = set()
+    for name, identity in snapshot.identities.items():
+        sponsors = resolve_people(identity.sponsors, snapshot)
+        for scope in scopes:
+            if not any(_includes_account(scope, each) for each in identity.subjects):
+                continue
+            people = [each for each in scope.binding.users if not is_machine_username(each)]
+            others = [each for each in people if casefold_username(each) not in sponsors]
+            others += [f"group {each}" for each in scope.binding.groups if each != "system:nodes"]
+            if others:
+                lines.add(f"agent {name}: {', '.join(others)}, by {scope.binding}")
+    if lines:
+        yield Finding(
+            FindingState.CHECK,
+            "Besides cluster administrators, these people have permission to run an agent that they do not sponsor:",
+            "remove them from these bindings, or make them sponsors. For somebody who has left, run: kubectl countersign remove reviewer USERNAME",
+            tuple(sorted(lines)),
+        )
+
+
+def _find_token_permissions(rbac: RbacObjects) -> list[PermissionScope]:
+    """The permissions to request tokens, except those of cluster administrators."""
+    parsed = rbac.parse()
+    groups = {group for each in rbac.bindings for group in parse_binding(each).groups}
+    grants = parsed.list_grants(parsed.bound_usernames, groups)
+    scopes = find_permission_scopes(grants, "create", "", "serviceaccounts/token")
+    admin = RoleRef("", "cluster-admin")
+    return [each for each in scopes if each.namespace or each.binding.role != admin]
+
+
+def _includes_account(scope: PermissionScope, subject: Subject) -> bool:
+    return (
+        subject.kind is SubjectKind.SERVICE_ACCOUNT
+        and scope.namespace in ("", subject.namespace)
+        and (not scope.names or subject.name in {"*", *scope.names})
     )

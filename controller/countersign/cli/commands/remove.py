@@ -1,0 +1,163 @@
+"""`kubectl countersign remove reviewer` and `remove agent`, the inverses of `add`.
+
+They send ordinary requests, and so need the same approvals as kubectl. cli/removal.py plans them.
+"""
+
+import argparse
+import json
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from countersign.api.names import GROUP
+from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.apply import derive_resource_name, get_context_name, get_existing_object
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
+from countersign.cli.commands.add import find_existing_reviewer, is_reviewer_username
+from countersign.cli.kubectl import KubectlClient, list_objects, run_concurrently
+from countersign.cli.manifest_lines import format_object, format_subjects
+from countersign.cli.request_names import REVIEWERS
+from countersign.cli.resource_names import derive_agent_name
+from countersign.cli.terminal import NoTerminalError, Terminal, style_green, style_yellow
+from countersign.kube.clock import SystemClock
+from countersign.kube.document import get_name, get_namespace, get_string
+from countersign.kube.errors import CountersignError
+
+if TYPE_CHECKING:
+    from countersign.cli.access import RbacObjects
+    from countersign.cli.removal import RemovalPlan, Step
+
+_REVIEWER_EXAMPLES: Final = """\
+  {program} remove reviewer bob                    Bob can no longer approve, or start agents
+  {program} remove reviewer frank@example.com      the same for a sponsor who is no reviewer
+  {program} remove reviewer bob --dry-run=client   only show the plan"""
+_AGENT_EXAMPLES: Final = """\
+  {program} remove agent kiro                    delete its ServiceAccount and bindings, then unregister it
+  {program} remove agent kiro --dry-run=client   only show the plan"""
+
+
+def reviewer_command(arguments: Sequence[str]) -> int:
+    parser = build_command_parser(
+        "remove reviewer",
+        "Remove a person's Reviewer, and the permissions to review and to start agents that `add` gave them.",
+        _REVIEWER_EXAMPLES,
+    )
+    parser.add_argument(
+        "name",
+        type=parse_text_argument,
+        metavar="NAME",
+        help="the person's username, or the name of a Reviewer",
+    )
+    _add_flags(parser)
+    options = parser.parse_args(arguments)
+    from countersign.cli import access, removal  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+
+    cluster = build_kubectl(options)
+    reviewer = find_existing_reviewer(cluster, options.name)
+    if options.name != get_name(reviewer) and not is_reviewer_username(options.name, reviewer):
+        reviewer = {}  # It is somebody else with a similar username.
+    kinds = (f"agentidentities.{GROUP}", REVIEWERS, f"protectedenvironments.{GROUP}", "namespaces")
+    listed = run_concurrently(*(partial(list_objects, cluster, each) for each in kinds))
+    snapshot = access.build_snapshot(*listed)
+    plan = removal.plan_reviewer_removal(
+        options.name, reviewer, _require_rbac(cluster), snapshot, SystemClock().now()
+    )
+    if not plan.steps:
+        raise CountersignError(
+            f"There is no Reviewer {options.name}, and no agent that `add` lets this username start. To list the reviewers, run: kubectl get {REVIEWERS}"
+        )
+    return _run_plan(cluster, plan, options)
+
+
+def agent_command(arguments: Sequence[str]) -> int:
+    parser = build_command_parser(
+        "remove agent",
+        "Delete the ServiceAccount, roles and bindings that `add agent` created, and then the AgentIdentity. It changes nothing if the agent would keep other permissions.",
+        _AGENT_EXAMPLES,
+    )
+    parser.add_argument(
+        "name", metavar="NAME", type=derive_agent_name, help="the name of the agent"
+    )
+    _add_flags(parser)
+    options = parser.parse_args(arguments)
+    from countersign.cli import removal  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+
+    cluster = build_kubectl(options)
+    manifests = {each["kind"]: each for each in build_agent_manifests(options.name, [])}
+    identity = get_existing_object(cluster, manifests["AgentIdentity"])
+    account = get_existing_object(cluster, manifests["ServiceAccount"])
+    plan = removal.plan_agent_removal(options.name, identity, account, _require_rbac(cluster))
+    if not plan.steps:
+        raise CountersignError(
+            f"There is no agent {options.name}. To list the agents, run: kubectl get agentidentities.{GROUP}"
+        )
+    return _run_plan(cluster, plan, options)
+
+
+def _add_flags(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "-y", "--yes", action="store_true", help="remove without asking for confirmation"
+    )
+    parser.add_argument("--dry-run", choices=("client",), help="show the plan and change nothing")
+
+
+def _require_rbac(cluster: KubectlClient) -> "RbacObjects":
+    from countersign.cli.access import fetch_rbac  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+
+    rbac = fetch_rbac(cluster)
+    if rbac is None:
+        raise CountersignError(
+            "You may not list all roles and bindings. Nothing was changed. Ask a cluster administrator to run this command."
+        )
+    return rbac
+
+
+def _run_plan(cluster: KubectlClient, plan: "RemovalPlan", options: argparse.Namespace) -> int:
+    """Stops at the first failure, so that protection never goes before the credentials."""
+    terminal = Terminal()
+    for step in plan.steps:
+        terminal.print_line(_describe_step(step))
+    for warning in plan.warnings:
+        terminal.print_line(style_yellow(warning))
+    if options.dry_run:
+        return 0
+    if not options.yes:
+        _ask_for_confirmation(cluster, terminal)
+    for done, step in enumerate(plan.steps):
+        try:
+            _run_step(cluster, step)
+        except CountersignError:
+            terminal.print_line(
+                f"Stopped at {format_object(step.document)}, after {done} of {len(plan.steps)} steps. The same command continues from there."
+            )
+            raise
+    terminal.print_line(style_green("Removed."))
+    return 0
+
+
+def _ask_for_confirmation(cluster: KubectlClient, terminal: Terminal) -> None:
+    try:
+        answer = terminal.prompt(f"Remove this from {get_context_name(cluster)}? [y/N] ")
+    except NoTerminalError as error:
+        raise NoTerminalError(f"{error}\nTo remove without a prompt, add --yes.") from None
+    if answer.lower() not in ("y", "yes"):
+        raise CountersignError("Cancelled. Nothing was changed.")
+
+
+def _describe_step(step: "Step") -> str:
+    if step.subjects:
+        return f"Remove {format_subjects(step.subjects)} from {format_object(step.document)}"
+    return f"Delete {format_object(step.document)}"
+
+
+def _run_step(cluster: KubectlClient, step: "Step") -> None:
+    document = step.document
+    target = [derive_resource_name(document), get_name(document)]
+    if namespace := get_namespace(document):
+        target.append(f"--namespace={namespace}")
+    if step.subjects:
+        version = get_string(document, "metadata", "resourceVersion")
+        patch = {"metadata": {"resourceVersion": version}, "subjects": step.remaining_subjects}
+        cluster.run_streaming("patch", *target, "--type=merge", f"--patch={json.dumps(patch)}")
+    else:
+        cluster.run_streaming("delete", *target, "--ignore-not-found", "--timeout=60s")
