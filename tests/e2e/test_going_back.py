@@ -64,8 +64,10 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         [line] = [shlex.split(each) for each in notes.splitlines() if "kubectl patch" in each]
         assert "earlier" in line
         assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
+        own.api.patch(path("agentidentities", "kiro"), {"spec": {"shared": False}})
         _life.run_documented_commands(
             own, "alice", "docs/reference/earlier-commits.md", section="Prepare a rollback"
         )
+        assert "shared" not in own.api.get(path("agentidentities", "kiro"))["spec"]
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
         assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()
