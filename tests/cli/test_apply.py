@@ -37,7 +37,7 @@ def build_reviewer(**spec):
     }
 
 
-def test_add_shows_the_manifest_before_asking_for_confirmation():
+def test_add_shows_one_line_for_each_object_before_asking_for_confirmation():
     cluster = FakeKubectl()
     assert (
         apply_manifests(
@@ -46,9 +46,17 @@ def test_add_shows_the_manifest_before_asking_for_confirmation():
         == 0
     )
     shown, _, after = cluster.shown.partition("Apply this to prod-eu-1? [y/N]")
-    assert "kind: Reviewer" in shown
-    assert after.split() == ["Reviewer", "bob", "is", "applied."]
+    assert shown == "Create Reviewer bob: usernames=bob\n"
+    assert after.split() == ["Applied."]
     assert cluster.written == [("create", build_reviewer(usernames=["bob"]))]
+
+
+def test_add_prints_the_yaml_into_a_pipe():
+    cluster = FakeKubectl()
+    documents = [build_reviewer(usernames=["bob"])]
+    apply_manifests(cluster, cluster.build_redirected_terminal(), documents, yes=True)
+    assert "kind: Reviewer" in cluster.shown
+    assert cluster.shown.endswith("Reviewer bob is applied.\n")
 
 
 def test_add_without_a_terminal_fails_unless_yes_is_passed(monkeypatch):

@@ -1,6 +1,7 @@
 """Applies manifests on behalf of the CLI user.
 
-It shows them as YAML and applies them with kubectl, or only prints them for GitOps.
+It shows them and applies them with kubectl, or only prints them for GitOps. A terminal gets one
+line for each object, and a pipe gets the YAML.
 """
 
 import argparse
@@ -17,6 +18,7 @@ from countersign.cli.accounts import warn_of_missing_accounts, warn_of_unregiste
 from countersign.cli.arguments import build_kubectl
 from countersign.cli.current_context import load_current_context
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.manifest_lines import summarize_manifest
 from countersign.cli.manifest_yaml import to_yaml
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import (
@@ -115,16 +117,10 @@ def apply_manifests(
     for each in new:
         _validate_manifest(each)
     _check_creations(cluster, [each for each, old in zip(merged, live, strict=True) if not old])
-    terminal.print_line(to_yaml(new))
     for change, old in zip(merged, live, strict=True):
         if change and old:
             _dry_run_patch(cluster, change)
-            terminal.print_line(
-                f"{get_string(change, 'kind')} {get_name(change)} already exists, and will be changed as follows:"
-            )
-            _print_diff(
-                terminal, {key: old.get(key) for key in change if key != "metadata"}, change
-            )
+    _show_changes(terminal, merged, live)
     created = [get_namespaced_name(each) for each in documents if each["kind"] == "ServiceAccount"]
     if identities := [each for each in new if each["kind"] == "AgentIdentity"]:
         warn_of_unregistered_sponsors(cluster, terminal, identities)
@@ -133,19 +129,49 @@ def apply_manifests(
     if not yes and terminal.prompt(f"Apply this to {context}? [y/N] ").lower() not in ("y", "yes"):
         raise CountersignError("Cancelled. Nothing was changed.")
     for document, change, old in zip(documents, merged, live, strict=True):
-        kind, name = get_string(document, "kind"), get_name(document)
-        if change and old:
-            _patch_object(cluster, change, old)
-        elif change:
-            _create_object(cluster, change)
-        if kind in _KINDS_WITH_IN_FORCE:
-            _wait_until_enforced(cluster, document)
-        if change:
-            terminal.print_line(
-                style_green(f"{kind} {name}"),
-                " is in force." if kind in _KINDS_WITH_IN_FORCE else " is applied.",
-            )
+        _apply_change(cluster, terminal, document, change, old)
+    if terminal.is_tty and new[-1]["kind"] not in _KINDS_WITH_IN_FORCE:
+        terminal.print_line(style_green("Applied."))
     return 0
+
+
+def _show_changes(
+    terminal: Terminal, changes: Sequence[JsonObject], live: Sequence[JsonObject]
+) -> None:
+    """A change is empty if its live object is up to date. A live object is empty if it is new."""
+    if not terminal.is_tty:
+        terminal.print_line(to_yaml([each for each in changes if each]))
+    for change, old in zip(changes, live, strict=True):
+        if change and old:
+            terminal.print_line(
+                f"{get_string(change, 'kind')} {get_name(change)} already exists, and will be changed as follows:"
+            )
+            _print_diff(
+                terminal, {key: old.get(key) for key in change if key != "metadata"}, change
+            )
+        elif change and terminal.is_tty:
+            terminal.print_line(f"Create {summarize_manifest(change)}")
+
+
+def _apply_change(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    document: JsonObject,
+    change: JsonObject,
+    old: JsonObject,
+) -> None:
+    """It waits for an unchanged object too, since an earlier run may have been interrupted."""
+    if change and old:
+        _patch_object(cluster, change, old)
+    elif change:
+        _create_object(cluster, change)
+    title = style_green(f"{document['kind']} {get_name(document)}")
+    if document["kind"] in _KINDS_WITH_IN_FORCE:
+        _wait_until_enforced(cluster, document)
+        if change:
+            terminal.print_line(title, " is in force.")
+    elif change and not terminal.is_tty:
+        terminal.print_line(title, " is applied.")
 
 
 def _check_creations(cluster: KubectlClient, documents: Sequence[JsonObject]) -> None:

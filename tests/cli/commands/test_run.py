@@ -333,10 +333,9 @@ def test_run_with_the_new_flag_shows_the_agent_and_asks_before_creating_it():
         "kiro", ["alice@example.com"], create_namespace=True, allowed_namespaces=["shop"]
     )
     for shown in (
-        "kind: ServiceAccount",
-        "- alice@example.com",
-        "name: countersign-agent",
-        "namespace: shop",
+        "Create ServiceAccount agents/kiro\n",
+        "Create AgentIdentity kiro: sponsors=alice@example.com; subjects=agents/kiro\n",
+        "Create RoleBinding shop/agent-kiro: countersign-agent for agents/kiro\n",
     ):
         assert shown in fake.shown
 

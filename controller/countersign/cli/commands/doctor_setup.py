@@ -83,7 +83,7 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
     return Finding(
         FindingState.CHECK,
         "People need no approval, so neither does an AI agent that uses a person's credentials.",
-        "require approval from people in production too: kubectl countersign protect NAMESPACE --from People. "
+        "require approval from people in production too: kubectl countersign protect NAMESPACE --from People --required NUMBER. "
         "Elsewhere, --people-confirm lets them confirm with their own security key instead. "
         f"Then give agents credentials of their own: {MANUAL}installation/install.md#register-an-agent",
     )

@@ -37,11 +37,11 @@ _RESERVED_NAMES: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
 _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
   {program} protect payments --required 3                change only the number of approvals
-  {program} protect payments --retain-volumes Always     keep its disks for undo, whoever deletes them
-  {program} protect vault --from People                  people need approval too
+  {program} protect payments --required 1 --retain-volumes Always    keep its disks for undo, whoever deletes them
+  {program} protect vault --required 1 --from People     people need approval too
   {program} protect shop --people-confirm                people confirm their own deletions with a security key
-  {program} protect production --selector tier=production --from People    protect all namespaces with this label
-  {program} protect payments --dry-run=client -o yaml > payments.yaml"""
+  {program} protect production --selector tier=production --required 1 --from People    protect all namespaces with this label
+  {program} protect payments --required 2 --dry-run=client -o yaml > payments.yaml"""
 
 
 def protect_command(arguments: Sequence[str]) -> int:
