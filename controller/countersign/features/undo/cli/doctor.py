@@ -39,7 +39,7 @@ def recommend_retaining_volumes(
         yield Finding(
             FindingState.CHECK,
             f"{' and '.join(sorted(tools))} can delete disks after an agent's commit, which Countersign does not see, and no environment retains volumes always.",
-            f"let the disks survive any deletion: kubectl countersign protect NAMESPACE --retain-volumes Always. See {MANUAL}operations/undo.md#retain-volumes-always",
+            f"let the disks survive any deletion: kubectl countersign protect NAMESPACE --retain-volumes Always --required NUMBER. See {MANUAL}operations/undo.md#retain-volumes-always",
         )
 
 
