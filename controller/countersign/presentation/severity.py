@@ -15,6 +15,7 @@ from countersign.presentation.request_view import RequestView
 from countersign.presentation.warnings import list_warnings
 
 _USE_ORDER: Final = {use: place for place, use in enumerate(UsageState)}
+_DATA_RESOURCES: Final = ("namespaces", "persistentvolumeclaims", "persistentvolumes")
 
 
 def get_usage_state(request: RequestView) -> UsageState | None:
@@ -22,21 +23,32 @@ def get_usage_state(request: RequestView) -> UsageState | None:
     return request.review.use if request.is_deletion or request.is_scale_to_zero else None
 
 
-def must_reviewer_type_target_name(change_request: RequestView, now: datetime) -> bool:
+def must_reviewer_type_target_name(
+    change_request: RequestView, now: datetime, *, in_batch: bool = False
+) -> bool:
     """Returns whether a reviewer must type the target's name to approve the request.
 
     That is so if the target is protected from people, looks like production, was relabelled by an
     agent, is in use, owns workloads, or cannot be restored. What is unknown counts as yes.
+
+    In a batch, being in use counts only for a target that holds data. All of an application's
+    workloads and Services are in use, and whoever types dozens of names stops reading them.
     """
+    is_in_use = get_usage_state(change_request) not in (None, UsageState.UNUSED)
+    does_use_count = not in_batch or _holds_data(change_request)
     recoverability = assess_recoverability(change_request, now)
     return (
         change_request.review.is_protected_from_people
         or bool(find_signs_of_production(change_request))
         or bool(change_request.review.label_changes)
-        or get_usage_state(change_request) not in (None, UsageState.UNUSED)
+        or (is_in_use and does_use_count)
         or bool(change_request.dependents.besides_pvcs)
         or bool(recoverability and recoverability.is_irreversible)
     )
+
+
+def _holds_data(request: RequestView) -> bool:
+    return request.target.resource in _DATA_RESOURCES or request.volumes > 0
 
 
 def is_low_risk(change_request: RequestView, now: datetime) -> bool:

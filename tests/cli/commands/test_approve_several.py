@@ -110,6 +110,53 @@ def test_batch_that_destroys_no_data_requires_only_typing_yes():
     assert list_approved_requests(desk) == sorted(desk.requests)
 
 
+def build_application_desk(*targets):
+    """Each target is a resource, its number of volumes, and more of its review. All are in use."""
+    requests = [
+        build_namespace_deletion_request(
+            "shop",
+            number,
+            target=Target("", "v1", resource, f"part-{number}", namespace="shop", uid=str(number)),
+            losses=Losses(volumes, 0),
+        )
+        for number, (resource, volumes, _) in enumerate(targets)
+    ]
+    desk = FakeReviewKubectl(*requests)
+    for name, (_, _, review) in zip(desk.requests, targets, strict=True):
+        desk.set_status(name, **build_reviewed_status("Mounted", "1 of 1 pod ready", **review))
+    return desk
+
+
+RUNNING = [("deployments", 0, {}), ("services", 0, {})]
+
+
+def test_one_answer_confirms_the_running_workloads_and_services_of_an_application():
+    desk = build_application_desk(*RUNNING * 12)
+    assert sign_requests(desk, "y", names=tuple(desk.requests)) == 0
+    assert len(list_approved_requests(desk)) == 24
+
+
+def test_running_workload_alone_requires_its_name():
+    desk = build_application_desk(RUNNING[0])
+    assert sign_requests(desk, "y", names=tuple(desk.requests)) == 1
+
+
+@pytest.mark.parametrize(
+    "severe",
+    [
+        ("persistentvolumeclaims", 1, {}),
+        ("statefulsets", 1, {}),
+        ("services", 0, {"lost": "load balancer shop/front"}),
+        ("deployments", 0, {"labels": {"env": "prod"}}),
+        ("deployments", 0, {"protectedFromPeople": True}),
+    ],
+)
+def test_yes_does_not_approve_the_severe_request_of_an_application(severe):
+    desk = build_application_desk(severe, *RUNNING)
+    assert sign_requests(desk, "y", "y", names=tuple(desk.requests)) == 1
+    assert list_approved_requests(desk) == sorted(desk.requests)[1:]
+
+
 @pytest.mark.parametrize("typed", ["payments", "", "y", "12", "preview-0"])
 def test_namespace_in_use_is_listed_first_and_skipped_unless_the_reviewer_types_its_name(
     signed, typed

@@ -245,6 +245,20 @@ def test_batch_approval_preselects_nothing_and_lists_objects_that_are_in_use_fir
     ] == previews
 
 
+def test_batch_asks_for_the_name_of_a_pvc_in_use_but_not_of_a_service(site, page):
+    for name, resource in (("data", "persistentvolumeclaims"), ("front", "services")):
+        site.add_deletion_request(
+            name,
+            target=Target("", "v1", resource, name, namespace="shop", uid=name),
+            status=build_reviewed_status("Serving"),
+            losses=Losses(0, 0),
+        )
+    page.goto(f"{URL}/together/delete-front")
+    expect(page.locator(".name input")).to_have_attribute("data-short", "data")
+    page.goto(f"{URL}/requests/delete-front")
+    expect(page.locator(".name input")).to_have_attribute("data-short", "front")
+
+
 def test_requests_for_production_objects_are_excluded_from_batch_approval(site, page):
     site.add_deletion_request("payments-prod")
     site.add_deletion_request(

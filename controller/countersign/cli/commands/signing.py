@@ -223,8 +223,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
     def _ask_which_to_approve(self, requests: Sequence[RequestView]) -> Sequence[RequestView]:
         """The requests that the reviewer confirms they want to approve.
 
-        In a list, each high-severity request still requires typing its target's name, as it would
-        alone.
+        One answer confirms a list, but its most severe requests still require their targets' names.
         """
         if len(requests) == 1:
             if must_reviewer_type_target_name(requests[0], self.now):
@@ -237,7 +236,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
             )
         named, rest = [], []
         for place, row in enumerate(describe_batch(requests, self.now).rows, 1):
-            if not must_reviewer_type_target_name(row.request, self.now):
+            if not must_reviewer_type_target_name(row.request, self.now, in_batch=True):
                 rest.append(row.request)
                 continue
             self.terminal.print_line()

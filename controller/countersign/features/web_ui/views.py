@@ -181,7 +181,9 @@ class PageRenderer:
             me=viewer,
             names=[each.name for each in requests],
             names_to_type={
-                each.name for each in requests if _must_reviewer_type_target_name(each, now)
+                each.name
+                for each in requests
+                if _must_reviewer_type_target_name(each, now, in_batch=len(requests) > 1)
             },
             version=first.resource_version,
             text=build_text_to_sign(change_requests),
@@ -252,15 +254,15 @@ def _describe_state_for_viewer(request: RequestSummary, viewer: str) -> str:
     return message
 
 
-def _must_reviewer_type_target_name(request: RequestView, now: datetime) -> bool:
+def _must_reviewer_type_target_name(request: RequestView, now: datetime, *, in_batch: bool) -> bool:
     """Returns whether the reviewer must type the target's name to approve in the web UI.
 
     One tap is easier than a typed command, so the web UI also asks for the name of a namespace that
     only looks empty.
     """
-    return must_reviewer_type_target_name(request, now) or may_namespace_contain_only_secrets(
-        request
-    )
+    if may_namespace_contain_only_secrets(request):
+        return True
+    return must_reviewer_type_target_name(request, now, in_batch=in_batch)
 
 
 def _build_inbox(viewer: str, requests_by_severity: Sequence[RequestView]) -> _Inbox:
