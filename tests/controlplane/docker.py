@@ -1,5 +1,6 @@
 """The Docker commands that kind and our own image need."""
 
+import hashlib
 import os
 import subprocess
 import sys
@@ -55,9 +56,7 @@ def build_image(tag: str) -> str:
     image = f"{REPOSITORY}:{tag}"
     if run("image", "inspect", image).returncode == 0:
         return image
-    # Newer Docker versions use BuildKit by default, and fail if its plugin is missing.
-    with_buildx = run("buildx", "version").returncode == 0
-    env = {**os.environ, "DOCKER_BUILDKIT": "1" if with_buildx else "0", "PYTHON": sys.executable}
+    env = {**_choose_builder(), "PYTHON": sys.executable}
     answer = subprocess.run(
         [ROOT / "deploy" / "build-image", image],
         env=env,
@@ -80,3 +79,38 @@ def build_image(tag: str) -> str:
     for old in tags[3:]:
         run("image", "rm", f"{REPOSITORY}:{old}")
     return image
+
+
+def build_test_image(dockerfile: Path) -> str:
+    """Builds a Dockerfile that copies no files, unless its image exists. Returns the image's name.
+
+    PYTHON_BASE_IMAGE overrides the Dockerfile's base image.
+
+    Raises: HarnessError: the build failed; the message has its last lines.
+    """
+    text = dockerfile.read_text()
+    base = os.environ.get(BASE_VARIABLE, "")
+    digest = hashlib.sha256(f"{base}\n{text}".encode()).hexdigest()
+    image = f"{REPOSITORY}/{dockerfile.parent.name}:{digest[:12]}"
+    if run("image", "inspect", image).returncode == 0:
+        return image
+    command = ["docker", "build", "--tag", image, "-"]
+    if base:
+        command.append(f"--build-arg=BASE={base}")
+    answer = subprocess.run(
+        command, input=text, env=_choose_builder(), capture_output=True, text=True, check=False
+    )
+    if answer.returncode != 0:
+        raise HarnessError(
+            f"building {dockerfile} failed:\n{format_last_lines(answer.stdout + answer.stderr)}"
+        )
+    return image
+
+
+def _choose_builder() -> dict[str, str]:
+    """Returns the environment for a build.
+
+    Newer Docker versions use BuildKit by default, and fail if its plugin is missing.
+    """
+    with_buildx = run("buildx", "version").returncode == 0
+    return {**os.environ, "DOCKER_BUILDKIT": "1" if with_buildx else "0"}

@@ -240,9 +240,8 @@ class KindBackend:
                 if self._image
                 else docker.build_image(docker.compute_image_tag())
             )
-        if not self._has_image(image):
-            with progress.step(f"loading {image} into the nodes"):
-                self._run_kind("load", "docker-image", "--name", self._name, image)
+        with progress.step(f"loading {image} into the nodes"):
+            self.load_image(image)
         current = chart.merge_values(
             values,
             {
@@ -258,6 +257,10 @@ class KindBackend:
             chart.install(self._layout, self._tools["helm"], current)
         with progress.step("Countersign's pods"):
             self._wait_rolled_out(admin)
+
+    def load_image(self, image: str) -> None:
+        if not self._has_image(image):
+            self._run_kind("load", "docker-image", "--name", self._name, image)
 
     def _has_image(self, image: str) -> bool:
         lists = [

@@ -410,6 +410,12 @@ class RunningCluster:
 
     # --- Fault injection (local only) ---
 
+    def load_image(self, image: str) -> None:
+        """Copies an image from Docker into the nodes."""
+        if isinstance(self._backend, LocalBackend):
+            raise HarnessError("only a cluster with nodes can run an image: CLUSTER=kind")
+        self._backend.load_image(image)
+
     def _require_local_backend(self, what: str) -> LocalBackend:
         if isinstance(self._backend, LocalBackend):
             return self._backend
