@@ -144,6 +144,15 @@ def test_replacement_names_the_blocking_pod_and_keeps_the_owner_after_an_interru
     assert "unscheduled" not in shop.shown
 
 
+def test_pvc_whose_pod_is_stopping_does_not_point_at_its_finalizer(shop):
+    retain(shop)
+    shop.create(build_claim(**{**TERMINATING, "finalizers": ["kubernetes.io/pvc-protection"]}))
+    with pytest.raises(CountersignError):
+        shop.undo("shop", replace=True)
+    assert "PVC db-1 is waiting for the pods" in shop.shown
+    assert "pvc-protection" not in shop.shown
+
+
 def test_pvc_that_a_backup_tool_has_recreated_gets_its_volume(shop):
     retain(shop)
     shop.create(build_claim(volume="old-db-1"))

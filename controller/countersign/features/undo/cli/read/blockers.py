@@ -46,5 +46,9 @@ def explain_blocked_deletions(
         for pod in pods:
             yield f"Pod {pod} still uses PVC {name}. To continue, run in another terminal: kubectl -n {namespace} delete pod {pod}"
         finalizers = get_list(document, "metadata", "finalizers")
-        if finalizers and not pods:
+        if pods:
+            continue
+        if finalizers == ["kubernetes.io/pvc-protection"]:
+            yield f"PVC {name} is waiting for the pods that use it to stop."
+        elif finalizers:
             yield f"{kind} {name} is waiting for its finalizers: {', '.join(finalizers)}"
