@@ -14,6 +14,7 @@ SERVER_ERRORS = [
     "Error from server (ServiceUnavailable): the server is currently unable to handle the request",
     "Error from server (Timeout): Timeout: request did not complete within requested timeout",
     'Error from server (InternalError): an error on the server ("Bad Gateway") has prevented the request from succeeding',
+    'Error from server (ServiceUnavailable): admission webhook "a.example.com" denied the request: retry',
     "Error from server: etcdserver: leader changed",
     'Error from server: error when creating "STDIN": etcdserver: request timed out',
     'Error from server (Forbidden): secrets "db" is forbidden: status unknown for quota: objects',

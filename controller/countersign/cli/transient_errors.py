@@ -22,7 +22,9 @@ _CONNECTION_ERRORS: Final = (
     r"http2: (client connection lost|server sent GOAWAY)|stream error: ",
     r"i/o timeout|TLS handshake timeout|Client\.Timeout|context deadline exceeded",
 )
-# These are final, whichever errors their text quotes.
+# A webhook that cannot decide just now, as ours under load, denies with one of these statuses.
+_BUSY_WEBHOOK: Final = r'\((?:ServiceUnavailable|TooManyRequests)\): .*?(admission webhook "[^"]*")'
+# Otherwise these are final, whichever errors their text quotes.
 _FINAL_ANSWERS: Final = r"denied (the )?request| is invalid|getting credentials"
 
 
@@ -32,6 +34,8 @@ def find_transient_error(stderr: str, *, was_reachable: bool) -> str | None:
     A failed connection counts only if the API server `was_reachable`. Otherwise the address is
     probably wrong or the VPN is off, and the user should learn that at once.
     """
+    if busy := re.search(_BUSY_WEBHOOK, stderr):
+        return busy[1]
     if re.search(_FINAL_ANSWERS, stderr):
         return None
     patterns = list(_SERVER_ERRORS)
