@@ -102,9 +102,9 @@ def test_final_answer_is_not_retried(server, kubectl, error):
     assert count_attempts_until_failure(server, kubectl, error) == 1
 
 
-def test_lasting_error_delays_only_one_call(server, kubectl):
+def test_later_calls_retry_a_lasting_error_less_often(server, kubectl):
     assert count_attempts_until_failure(server, kubectl, WEBHOOK_DOWN) == 3
-    assert count_attempts_until_failure(server, kubectl, WEBHOOK_DOWN) == 1
+    assert count_attempts_until_failure(server, kubectl, WEBHOOK_DOWN) == 2
     assert count_attempts_until_failure(server, kubectl, BUSY) == 3
 
 

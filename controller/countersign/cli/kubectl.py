@@ -149,7 +149,8 @@ class Kubectl:
         self.flags = tuple(flags)
         self._retry_pauses = retry_pauses
         self._has_reached_server = False
-        # Errors that outlasted one call's retries. Hundreds of later calls must not each wait too.
+        # Errors that outlasted one call's retries. Later calls take only the first half of the
+        # pauses for them, since there may be hundreds.
         self._lasting_errors: set[str] = set()
         self._removed_variables = removed_variables
         self._defaults = defaults
@@ -255,19 +256,23 @@ class Kubectl:
     def _run_with_retries(
         self, arguments: Sequence[str], document: str, *, stream_output: bool
     ) -> tuple[str, str]:
-        pauses = list(self._retry_pauses)
+        retries = 0
         deadline = time.monotonic() + RETRY_SECONDS
         while True:
             try:
                 output = self._run_kubectl_process(arguments, document, stream_output=stream_output)
             except KubectlError as error:
                 cause = find_transient_error(error.answer, was_reachable=self._has_reached_server)
-                if cause is None or cause in self._lasting_errors:
+                if cause is None:
                     raise
-                if not pauses or time.monotonic() > deadline:
+                limit = len(self._retry_pauses)
+                if cause in self._lasting_errors:
+                    limit //= 2
+                if retries >= limit or time.monotonic() > deadline:
                     self._lasting_errors.add(cause)
                     raise
-                time.sleep(pauses.pop(0))
+                time.sleep(self._retry_pauses[retries])
+                retries += 1
             else:
                 self._has_reached_server = True
                 return output
