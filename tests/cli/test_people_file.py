@@ -22,6 +22,8 @@ def read(folder, written):
     "written",
     [
         f"Email\n{BOTH}",
+        f"user.email\n{BOTH}",
+        f"profile.login\n{BOTH}",
         '"mail"\n"frank@example.com"\n"erin@example.com"',
         "userPrincipalName,\nfrank@example.com,\n,\nerin@example.com;",
         "frank@example.com # team a, on call\n'erin@example.com'\t# b",
@@ -71,8 +73,37 @@ def test_line_that_is_no_username_is_named_in_the_error(tmp_path, written, named
     assert len(str(raised.value)) < 1000
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "null",
+        "n/a",
+        "total",
+        "developers:",
+        "[platform]",
+        "@grace",
+        "grace@example.com|sre",
+        "mailto:grace@example.com",
+        "SMTP:grace@example.com",
+        "**grace@example.com**",
+        "grace@example.com.",
+        "grace@example.com(sre)",
+    ],
+)
+def test_placeholder_or_decorated_address_is_named_in_the_error(tmp_path, line):
+    with pytest.raises(CountersignError) as raised:
+        read(tmp_path, f"{line}\n{BOTH}")
+    assert repr(line) in str(raised.value)
+
+
+def test_bare_word_among_addresses_is_read_with_a_warning(tmp_path):
+    people, warnings = read(tmp_path, f"owner\n{BOTH}\nadmin")
+    assert len(people) == 4
+    assert "check that these lines are usernames: 'owner', 'admin'" in warnings
+
+
 def test_other_usernames_may_stand_among_addresses(tmp_path):
-    names = ["admin", "Frank@example.com", "oidc:Erin", "CORP\\Grace", "auth0|5F7C"]
+    names = ["Frank@example.com", "oidc:Erin", "CORP\\Grace", "auth0|5F7C"]
     assert read(tmp_path, "\n".join(names)) == (names, "")
 
 

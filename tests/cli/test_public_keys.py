@@ -196,3 +196,10 @@ def test_empty_key_list_error_points_to_the_signing_keys_url(monkeypatch):
     monkeypatch.setattr(public_keys, "_download_keys", lambda _: b"")
     with pytest.raises(CountersignError, match="ssh_signing_keys"):
         load_public_keys("https://forge.example/bob.keys")
+
+
+@pytest.mark.parametrize("between", ["", " bob@laptop", " ", ",", "\\n"])
+def test_two_keys_on_one_line_are_an_error(tmp_path, between):
+    (tmp_path / "keys").write_text(" ".join(BOB[:2]) + between + " ".join(WORK[:2]))
+    with pytest.raises(CountersignError, match="one line has several keys"):
+        load_public_keys(str(tmp_path / "keys"))

@@ -8,7 +8,7 @@ import json
 
 import pytest
 
-from countersign.decision_log.files import read_log_entries
+from countersign.decision_log.files import EndlessLineError, read_log_entries
 from countersign.decision_log.witness_formats import extract_witnesses
 
 KEY = "kube-countersign.dev/log"
@@ -101,6 +101,8 @@ FORMS = {
     "wrapped twice": as_lines({"line": json.dumps({"log": line})} for line in LINES),
     "after a truncated event": "\n".join([LINES[1][:-100], *LINES]),
     "kubectl get changerequests": REQUEST_LIST,
+    "in a Markdown fence": f"```json\n{json.dumps(EVENTS, indent=2)}\n```",
+    "below a comment and a prompt": f"# Monday\n\n$ cat audit\n{json.dumps(EVENTS, indent=2)}",
     "the same, through grep": "\n".join(each for each in REQUEST_LIST.split("\n") if KEY in each),
 }
 
@@ -108,9 +110,20 @@ FORMS = {
 @pytest.mark.parametrize("form", FORMS)
 def test_true_witnesses_are_found_and_forged_ones_are_not(form):
     text = io.TextIOWrapper(io.BytesIO(FORMS[form].encode()), "utf-8")
-    witnesses = list(extract_witnesses(read_log_entries(text)))
+    unreadable = []
+    witnesses = list(extract_witnesses(read_log_entries(text), lambda: unreadable.append(1)))
+    assert len(unreadable) == ("truncated" in form)
     assert witnesses == [("w/p", 7, "a" * 64), ("w/p", 8, "a" * 64)]
 
 
 def test_deeply_nested_input_is_skipped():
     assert not list(extract_witnesses(['{"a":' * 100_000 + json.dumps(KEY)]))
+
+
+@pytest.mark.parametrize("start", ["", '["', LINES[0] + "\n"], ids=["first", "string", "second"])
+def test_endless_line_is_not_read_to_its_end(start, monkeypatch):
+    monkeypatch.setattr("countersign.decision_log.files._MAX_LINE_CHARS", 2**22)
+    text = io.TextIOWrapper(io.BytesIO(start.encode() + b"x" * 2**24), "utf-8")
+    with pytest.raises(EndlessLineError):
+        list(read_log_entries(text))
+    assert text.read(1)

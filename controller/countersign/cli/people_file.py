@@ -8,6 +8,7 @@ Each username becomes an agent with write access, so no other line may pass as o
 2. A column header is skipped, together with the title above it.
 3. Among email addresses, a line that looks like prose is an error. In other lists it gets a
    warning, because the common name of a client certificate can be any text.
+4. Among email addresses, a bare word gets a warning: `admin` is a username, and `platform` a team.
 """
 
 import re
@@ -32,12 +33,18 @@ _INVALID_CHARS: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@[^\\s@]
 They indicate that the file has several columns, is an address book, or is in another encoding.
 """
 _COLUMN_HEADER: Final = re.compile(
-    r"((primary|work|user)[-_ ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
+    r"((primary|work|user|profile)[-_. ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
     r"([-_ ]?address(es)?|s)?:?",
     re.IGNORECASE,
 )
 """The headers that spreadsheets and user directories give to a column of usernames."""
 _ADDRESS: Final = re.compile(r"[^\s@]+@\S+")
+_PLACEHOLDER: Final = re.compile(r"null|none|undefined|unknown|n/a|tb[ad]|todo|total")
+"""What tools and people write where they have no address."""
+_DECORATED: Final = re.compile(
+    r"^(mailto:|smtp:|[*\[({~@])|[*\])}~.:!?]$|@[^@|/]*[|/][^@]*$", re.IGNORECASE
+)
+"""Finds a link, Markdown, a section's title, punctuation, or a column after an address."""
 _REALM_PREFIX: Final = re.compile(r"[^\W\d][\w.-]*[:\\|#].")
 """The beginning of a username such as oidc:Frank, CORP\\Frank or auth0|5f7c."""
 
@@ -56,14 +63,18 @@ def read_usernames(file: str, terminal: Terminal) -> list[str]:
             f"{file}: {_quote(invalid[:1])} is not a username. Write {_FORMAT_HINT}, remove any other columns, and save the file as UTF-8."
         )
     prose = [line for line in lines if not _looks_like_username(line)]  # step 3
-    if prose and any(map(_ADDRESS.fullmatch, lines)):
+    has_addresses = any(map(_ADDRESS.fullmatch, lines))
+    if prose and has_addresses:
         raise CountersignError(
-            f"{file}: these lines look like a title, a header or a total: {_quote(prose)}. Remove them. "
+            f"{file}: these lines look like a title, a header, a placeholder or an address with extra characters: {_quote(prose)}. Correct or remove them. "
             f"If one is a username, register its agent separately: {get_program_name()} add agent NAME --sponsor USERNAME"
         )
-    if prose:
+    doubtful = prose
+    if has_addresses:  # step 4
+        doubtful = [line for line in lines if not _is_qualified(line)]
+    if doubtful:
         terminal.print_line(
-            style_yellow(f"{file}: check that these lines are usernames: {_quote(prose)}")
+            style_yellow(f"{file}: check that these lines are usernames: {_quote(doubtful)}")
         )
     return lines
 
@@ -111,7 +122,13 @@ def _looks_like_username(line: str) -> bool:
     """Whether the line is one word: an address, a name with a realm, or a lowercase name."""
     if " " in line or _COLUMN_HEADER.fullmatch(line):
         return False
-    return bool(_ADDRESS.fullmatch(line) or _REALM_PREFIX.match(line)) or line.islower()
+    if _PLACEHOLDER.fullmatch(line) or _DECORATED.search(line):
+        return False
+    return _is_qualified(line) or line.islower()
+
+
+def _is_qualified(line: str) -> bool:
+    return bool(_ADDRESS.fullmatch(line) or _REALM_PREFIX.match(line))
 
 
 def _quote(lines: Sequence[str]) -> str:

@@ -31,6 +31,7 @@ from countersign.kube.times import render_time
 from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 
 _FETCH_TIMEOUT: Final = 10.0
+_KEY_DATA: Final = re.compile(r"\sAAAA[A-Za-z0-9+/]{60}")
 DEFAULT_PASSKEY_LIFETIME: Final = timedelta(days=90)
 
 
@@ -79,6 +80,10 @@ def load_public_keys(source: str) -> FoundKeys:
     found: dict[bytes, FoundKey] = {}
     errors = []
     for line in _read_source_lines(source):
+        if len(_KEY_DATA.findall(line)) > 1:
+            raise CountersignError(
+                f"{source}: one line has several keys, as after joining files that lack a final newline. Put each key on a line of its own."
+            )
         try:
             key = parse_public_key(line)
         except InvalidKeyError as error:

@@ -21,7 +21,13 @@ _COMPRESSION_MODULES: Final = {
 _CHUNK_CHARS: Final = 1 << 21
 """The number of characters to read at a time from a JSON document. No record is longer."""
 
+_MAX_LINE_CHARS: Final = 32 * _CHUNK_CHARS
+"""A line may hold many records, or a batch of audit events."""
+
 _MAX_DEPTH: Final = 100
+
+_PREAMBLE: Final = re.compile(r"\s+\Z|#|//|```|~~~|\$ ")
+"""Matches an empty line, a comment, a Markdown fence, or a shell's prompt."""
 
 _JSON_DOCUMENT_START: Final = re.compile(r'\s*(?:\[\s*(?:[\[{"]|\Z)|\{\s*\Z)')
 """Matches the first line of a JSON document that spans several lines or is a list."""
@@ -39,6 +45,10 @@ _RUNTIME_LINE_LIMIT: Final = 16_384
 
 containerd marks all parts but the last with P.
 """
+
+
+class EndlessLineError(Exception):
+    """The input goes on for `_MAX_LINE_CHARS` without the end of a line or of a JSON value."""
 
 
 def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
@@ -66,9 +76,11 @@ def _detect_encoding(first_bytes: bytes) -> str:
 
 
 def read_log_entries(text: io.TextIOWrapper) -> Iterator[str]:
-    """The lines of a log, or the parts of a JSON document."""
+    """The lines of a log, or the parts of a JSON document. Raises EndlessLineError."""
     start = text.readline(_CHUNK_CHARS)
-    while start.isspace():
+    while _PREAMBLE.match(start) and len(start) < _CHUNK_CHARS:
+        if not start.isspace():
+            yield start
         start = text.readline(_CHUNK_CHARS)
     if _JSON_DOCUMENT_START.match(start) or len(start) == _CHUNK_CHARS:
         yield from _split_json_document(text, start)
@@ -83,9 +95,13 @@ def _split_json_document(text: io.TextIOWrapper, buffer: str) -> Iterator[str]:
     """
     decoder, opening = json.JSONDecoder(), re.compile(r'[\[{"]')
     position, misses, ended = 0, 0, False
+    read_since_value = 0
     while True:
         if not ended and len(buffer) - position < _CHUNK_CHARS:
             more = text.read(_CHUNK_CHARS)
+            read_since_value += len(more)
+            if read_since_value > _MAX_LINE_CHARS:
+                raise EndlessLineError
             buffer, position, misses, ended = buffer[position:] + more, 0, 0, not more
         found = opening.search(buffer, position)
         if not found and ended:
@@ -101,6 +117,7 @@ def _split_json_document(text: io.TextIOWrapper, buffer: str) -> Iterator[str]:
                     position = len(buffer)
                     yield buffer[start : start + _MAX_DEPTH]
             else:
+                read_since_value = 0
                 yield buffer[start:position]
 
 
@@ -116,7 +133,9 @@ def _join_split_lines(text: io.TextIOWrapper, line: str) -> Iterator[str]:
             rest = ""
         else:
             rest += piece[0]
-        line = text.readline()
+        line = text.readline(_MAX_LINE_CHARS)
+        if len(line) == _MAX_LINE_CHARS:
+            raise EndlessLineError
     if rest:
         yield rest
 

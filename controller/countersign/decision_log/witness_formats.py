@@ -8,7 +8,7 @@ a false witness there and cause a tampering alarm.
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 
@@ -30,14 +30,21 @@ _ANNOTATION_LINE: Final = re.compile(rf'[^{{"]*"[^"]*{re.escape(ANNOTATION_LOG)}
 _DECODER: Final = json.JSONDecoder()
 
 
-def extract_witnesses(entries: Iterable[str]) -> Iterator[Witness]:
-    """`entries` are lines, or the parts of a JSON document."""
+def extract_witnesses(
+    entries: Iterable[str], on_unreadable: Callable[[], object] = lambda: None
+) -> Iterator[Witness]:
+    """`entries` are lines, or the parts of a JSON document.
+
+    `on_unreadable` is called for each broken or truncated event that may have had a witness.
+    """
     for entry in entries:
         pending: list[object] = [entry]
         while pending:
             match pending.pop():
-                case str(text) if GROUP in text:
-                    pending.append(_parse_json_values(text))
+                case str(text) if text.endswith(ANNOTATION_LOG):
+                    on_unreadable()  # The key alone is left of a broken object in a document.
+                case str(text) if GROUP in text or _looks_truncated(text):
+                    pending.append(_parse_json_values(text, on_unreadable))
                 case list(items):
                     pending.extend(reversed(items))
                 case dict(members):
@@ -48,6 +55,11 @@ def extract_witnesses(entries: Iterable[str]) -> Iterator[Witness]:
                         yield from _read_witnesses(annotations)
                 case _:
                     pass
+
+
+def _looks_truncated(text: str) -> bool:
+    """An event's annotations come last, so a log store that cuts long lines removes them."""
+    return "auditID" in text and text.count("{") > text.count("}")
 
 
 def _find_annotations(members: JsonObject) -> JsonObject | None:
@@ -72,7 +84,9 @@ def _read_witnesses(annotations: JsonObject) -> Iterator[Witness]:
             yield Witness(found[1], int(found[2]), found[3])
 
 
-def _parse_json_values(text: str) -> list[object]:
+def _parse_json_values(
+    text: str, on_unreadable: Callable[[], object] = lambda: None
+) -> list[object]:
     """The JSON values in a text, up to the first that is incomplete."""
     with suppress(ValueError, RecursionError):
         return [json.loads(text)]
@@ -80,7 +94,7 @@ def _parse_json_values(text: str) -> list[object]:
         return [{ANNOTATION_LOG: annotation[1]}]
     values: list[object] = []
     position = 0
-    with suppress(ValueError, RecursionError):
+    try:
         while start := _VALUE_START.search(text, position):
             if start["cell"]:
                 value = json.loads(start["cell"].replace('""', '"'))
@@ -88,4 +102,6 @@ def _parse_json_values(text: str) -> list[object]:
             else:
                 value, position = _DECODER.raw_decode(text, start.start())
             values.append(value)
+    except (ValueError, RecursionError):
+        on_unreadable()
     return values

@@ -194,3 +194,19 @@ def test_missing_log_is_an_error_with_a_remedy(run, command, tmp_path, monkeypat
     install_kubectl_script(tmp_path, monkeypatch, "echo 'Error from server (NotFound)' >&2; exit 1")
     status, _, err = run(f"{command} --stored")
     assert (status, "older version" in err) == (2, True)
+
+
+@pytest.mark.parametrize("damage", ["comma", "cut", "cut in a wrapper", "comma in a document"])
+def test_verify_counts_the_audit_events_that_it_cannot_read(run, webhook, tmp_path, damage):
+    annotations = {"kube-countersign.dev/log": webhook.chain.position}
+    event = json.dumps({"auditID": "1", "annotations": annotations})
+    exports = {
+        "comma": f"{event}\n{event[:-1]},}}",
+        "cut": f"{event}\n{event[:20]}",
+        "cut in a wrapper": f"{event}\n{json.dumps({'message': event[:20]})}",
+        "comma in a document": f"[{event},{event[:-2]},}}}}]",
+    }
+    (tmp_path / "audit").write_text(exports[damage])
+    status, _, err = run(f"verify --stored --against {tmp_path}/audit")
+    assert status == 0
+    assert err.startswith("Skipped 1 event (from --against)")

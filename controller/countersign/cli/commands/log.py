@@ -23,7 +23,7 @@ from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
-from countersign.decision_log.files import open_log_as_text, read_log_entries
+from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.decision_log.filters import RecordFilter
 from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
 from countersign.decision_log.stored.verification import verify_stored_log
@@ -266,11 +266,26 @@ def _read_witnesses(source: str | None, cluster: KubectlClient) -> list[Witness]
         requests = cluster.run_text("get", f"changerequests.{GROUP}", "-o", "json")
         witnesses = list(extract_witnesses([requests]))
     else:
-        witnesses = read_log(source, lambda entries: list(extract_witnesses(entries)))
+        witnesses = read_log(source, _collect_witnesses)
     if not witnesses:
         raise CountersignError(
             f"{source} refers to no record of a decision log. Pass change requests or the API server's audit log to --against, as JSON or CSV, not as YAML or a table. "
             f"An audit log must have the annotations of requests that Countersign decided: {MANUAL}operations/ship-the-decision-log.md#compare-with-the-audit-log",
+        )
+    return witnesses
+
+
+def _collect_witnesses(entries: Iterable[str]) -> list[Witness]:
+    unreadable = 0
+
+    def count_unreadable() -> None:
+        nonlocal unreadable
+        unreadable += 1
+
+    witnesses = list(extract_witnesses(entries, count_unreadable))
+    if unreadable:
+        Terminal(sys.stderr).print_line(
+            f"Skipped {_pluralize(unreadable, 'event')} (from --against) with broken or truncated JSON. To compare the log with all witnesses, export them again."
         )
     return witnesses
 
@@ -306,9 +321,9 @@ def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet:
 def _wrap_read_errors(log_entries: Iterator[str], file: str) -> Iterator[str]:
     try:
         yield from log_entries
-    except MemoryError:
+    except (EndlessLineError, MemoryError):
         raise CountersignError(
-            f"{file} has a line that does not fit into memory. Export the log with one record on each line."
+            f"{file} has a line that is too long to read. Export the log with one record on each line."
         ) from None
     except Exception as error:  # Each compression module has its own exception types
         raise CountersignError(
