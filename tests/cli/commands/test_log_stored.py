@@ -10,6 +10,7 @@ import pytest
 from countersign.__main__ import main
 from countersign.api.log_segment import COLLECTION
 from countersign.kube.clock import SystemClock
+from countersign.kube.times import format_time
 from tests.support.fake_kubectl import install_kubectl_script
 from tests.support.stored_log import LoggingProcess
 from tests.support.world import InMemoryCluster
@@ -175,6 +176,38 @@ async def test_commands_say_since_when_each_share_is_complete(run, world, webhoo
     assert status == 0
     assert "Before that, 1 of its records were dropped" in out
     assert "break-glass and suspensions are complete since" in out
+
+
+async def start_an_hour_later(world, replica):
+    world.now += timedelta(hours=1)
+    process = LoggingProcess(world, replica, "later")
+    process.log(start={})
+    await process.writer.flush()
+
+
+@pytest.mark.parametrize("pods", [["webhook-b"], None])
+@pytest.mark.parametrize("is_stopped", [True, False])
+async def test_log_is_not_complete_across_a_rollback(run, world, webhook, is_stopped, pods):
+    if is_stopped:
+        await webhook.writer.stop()
+    rollback = format_time(world.now)
+    assert f"up to its last write at {rollback}" in run("verify --stored", pods)[1]
+    await start_an_hour_later(world, "webhook-b")
+    upgrade = format_time(world.now)
+    for text in (run("verify --stored", pods)[1], run("show --stored", pods)[2]):
+        assert text.count("complete since") == 1
+        assert f"complete since {upgrade}" in text
+        assert f"from {rollback} to {upgrade}" in text
+
+
+@pytest.mark.parametrize("pods", [["webhook-a", "webhook-b"], ["webhook-b"]])
+async def test_new_replica_or_rolling_update_leaves_no_gap(run, world, webhook, pods):
+    installed = format_time(world.now)
+    await start_an_hour_later(world, "webhook-b")
+    if "webhook-a" not in pods:
+        await webhook.writer.stop()
+    [note] = run("show --stored", pods)[2].splitlines()
+    assert note.startswith(f"The stored log is complete since {installed}")
 
 
 def test_changed_segment_fails_verify_and_show_warns(run, world, webhook):

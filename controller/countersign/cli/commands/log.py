@@ -18,6 +18,7 @@ from countersign.cli.commands.log_stored import (
     describe_completeness,
     describe_unstopped_processes,
     fetch_stored_log,
+    list_running_pods,
 )
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
@@ -159,7 +160,7 @@ def _show_stored_log(cluster: KubectlClient, printer: _RecordPrinter) -> None:
             f"Stored records were changed or are missing. For details, run: {get_program_name()} log verify --stored"
         )
         return
-    for sentence in describe_completeness(log):
+    for sentence in describe_completeness(log, list_running_pods(cluster)):
         notes.print_line(sentence)
 
 
@@ -249,7 +250,11 @@ def _verify_stored_log(cluster: KubectlClient, witnesses: Sequence[Witness]) -> 
     terminal.print_line(
         f"{_pluralize(result.records, 'stored record')} of {_pluralize(len(log.all.processes), 'process')} verified: no record was changed or deleted."
     )
-    for sentence in (*describe_completeness(log), *describe_unstopped_processes(log, cluster)):
+    running = list_running_pods(cluster)
+    for sentence in (
+        *describe_completeness(log, running),
+        *describe_unstopped_processes(log, running),
+    ):
         terminal.print_line(sanitize_line(sentence))
     if witnesses:
         terminal.print_line(

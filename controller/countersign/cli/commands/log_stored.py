@@ -10,12 +10,14 @@ from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_if_allowed
 from countersign.cli.program_name import get_program_name
 from countersign.decision_log.collector_formats import NoRecordError
+from countersign.decision_log.stored.coverage import Gap, find_gaps
 from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
 _PAGE_SIZE: Final = 250
+_MAX_GAPS_LISTED: Final = 3
 _MAX_REPLICAS_LISTED: Final = 6
 
 
@@ -49,29 +51,40 @@ def _list_segments(cluster: KubectlClient) -> Iterator[JsonObject]:
             return
 
 
-def describe_completeness(log: StoredLog) -> Iterator[str]:
-    """Says from when on no record is missing. The log must have been read."""
-    since = _find_complete_since(log.all)
+def describe_completeness(log: StoredLog, running: Sequence[str] | None) -> Iterator[str]:
+    """Says in which period no record is missing. The log must have been read."""
+    processes = log.all.processes.values()
+    gaps = find_gaps(processes, running or ())
+    since = _find_complete_since(log.all, gaps)
     if since is not None:
-        yield f"The stored log is complete since {format_time(since)}."
+        until = max((each.time for each in processes), default=since)
+        yield f"The stored log is complete since {format_time(since)}, up to its last write at {format_time(until)}."
     if log.all.dropped:
         yield f"Before that, {log.all.dropped} of its records were dropped, because they came too fast, were too long, or could not be written."
-    reserved_since = _find_complete_since(log.reserved)
+    reserved_since = _find_complete_since(log.reserved, gaps)
     if reserved_since is not None and (since is None or reserved_since < since):
         yield f"Approvals, their first uses, break-glass and suspensions are complete since {format_time(reserved_since)}."
     if log.reserved.dropped:
         yield f"The reserved share has dropped {log.reserved.dropped} of these."
+    if gaps:
+        periods = [f"from {format_time(start)} to {format_time(end)}" for start, end in gaps[::-1]]
+        yield (
+            f"No process is known to have stored its records {format_truncated_list(periods, _MAX_GAPS_LISTED)}. "
+            "If Countersign ran without storing then, as after a rollback, only its pods' logs have those decisions."
+        )
 
 
-def _find_complete_since(share: ShareReader) -> datetime | None:
-    return share.dropped_until or share.since
+def _find_complete_since(share: ShareReader, gaps: Sequence[Gap]) -> datetime | None:
+    since = share.dropped_until or share.since
+    if since is None:
+        return None
+    return max([since, *(gap.end for gap in gaps)])
 
 
-def describe_unstopped_processes(log: StoredLog, cluster: KubectlClient) -> Iterator[str]:
+def describe_unstopped_processes(log: StoredLog, running: Sequence[str] | None) -> Iterator[str]:
     """Names the processes that may have lost their last records. The log must have been read."""
     processes = list(log.all.processes.values())
     newest = {each.replica: each for each in processes}
-    running = _list_running_pods(cluster)
     unknown = []
     for process in processes:
         if process.stopped:
@@ -94,7 +107,7 @@ def _describe_killed(process: ProcessProgress) -> str:
     )
 
 
-def _list_running_pods(cluster: KubectlClient) -> Sequence[str] | None:
+def list_running_pods(cluster: KubectlClient) -> Sequence[str] | None:
     """Returns None if the user may not list pods."""
     pods = list_if_allowed(
         cluster,

@@ -29,6 +29,8 @@ class ProcessProgress:
     """The number after that of its last record."""
     time: datetime
     """When it stored its last batch."""
+    began: datetime
+    """When it stored its first batch, or when the share begins, if that batch is gone."""
     stopped: bool = False
 
 
@@ -100,7 +102,10 @@ class ShareReader:
             end = header.after
             if self._must_have_batch(header.previous):
                 end = 0
-            progress = ProcessProgress(header.replica, header.process, end, time)
+            began = time
+            if header.previous:
+                began = self.segments[0].since
+            progress = ProcessProgress(header.replica, header.process, end, time, began)
             self.processes[header.process] = progress
         if header.after > progress.end:
             self.faults.append(
