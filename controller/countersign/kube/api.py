@@ -28,6 +28,11 @@ class ApiError(CountersignError):
         """Whether the API server was busy or out of reach. A write may then have been stored."""
         return self.status in _TRANSIENT_STATUSES
 
+    @property
+    def is_denial(self) -> bool:
+        """Whether RBAC, an admission policy or a webhook has denied the request."""
+        return self.status in (400, 403, 422)
+
 
 class NotFoundError(ApiError):
     """HTTP 404: the object does not exist."""

@@ -216,6 +216,13 @@ def test_long_environments_annotation_is_truncated_between_names(story, operator
     assert {len(name) for name in get_environments_annotation(story).split(",")} == {204}
 
 
+def test_denied_annotation_patch_is_no_failure(story, operator):
+    relabel_namespace(story)
+    operator.api.failing["PATCH", "/api/v1/namespaces/shop"] = ApiError(403, "managed")
+    assert len(reconcile_and_list_events(operator)) == 1
+    assert reconcile_and_list_events(operator) == []
+
+
 def test_failed_annotation_patch_is_retried_without_a_duplicate_event(story, operator):
     relabel_namespace(story)
     operator.api.failing["PATCH", "/api/v1/namespaces/shop"] = ApiError(500, "no")

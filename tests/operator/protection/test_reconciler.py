@@ -382,6 +382,19 @@ class TestApplyingThePlan:
         assert operator.kept.files
         assert "status" in (story.world.get("reviewers", "bob") or {})
 
+    @pytest.mark.parametrize("status", [400, 403, 422])
+    def test_denied_label_is_a_condition_and_no_failure(self, story, operator, status):
+        def reconcile():
+            operator.reconcile_once(operator.protection)
+            conditions = story.world.get("protectedenvironments", "default")["status"]["conditions"]
+            return {each["type"]: each["message"] for each in conditions}
+
+        story.update_spec("protectedenvironments", "default", protectFrom="People")
+        operator.api.failing["PATCH", "/api/v1/namespaces/payments"] = ApiError(status, "managed")
+        assert ": payments. Exclude them" in reconcile()["NamespacesLabelled"]
+        operator.api.failing.clear()
+        assert "NamespacesLabelled" not in reconcile()
+
     def test_failure_to_write_policies_is_reported_in_the_status_as_not_enforced(
         self, story, operator, monkeypatch
     ):

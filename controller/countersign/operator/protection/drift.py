@@ -184,6 +184,7 @@ class ProtectionDriftReconciler:
                     namespace.meta.name,
                     error,
                 )
-                failed = error
+                if not error.is_denial:  # Some providers let nobody write their namespaces.
+                    failed = error
         if failed is not None:
             raise failed

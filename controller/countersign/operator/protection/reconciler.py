@@ -31,6 +31,7 @@ from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
+from countersign.kube.words import format_truncated_list
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, StatusReport, build_environment_event
@@ -76,6 +77,8 @@ class AuthorizerFiles(Protocol):
 _log = logging.getLogger(__name__)
 
 _ENVIRONMENTS: Final = f"{API_ROOT}/protectedenvironments"
+_NAMESPACES_LABELLED: Final = "NamespacesLabelled"
+_MAX_NAMESPACES_LISTED: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,6 +225,21 @@ def _build_enough_reviewers_condition(
     )
 
 
+def _add_denied_labels(report: StatusReport, denied: Mapping[str, ApiError]) -> StatusReport:
+    """Names the namespaces whose label was denied, if this is the report on `default`."""
+    if (report.plural, report.meta.name) != ("protectedenvironments", DEFAULT_ENVIRONMENT):
+        return report
+    if not denied:
+        return replace(report, removed=(_NAMESPACES_LABELLED,))
+    names = sorted(denied)
+    message = (
+        f"People and machines may need no approval in these namespaces, because the operator may not write their label {LABEL_PROTECTED}: {format_truncated_list(names, _MAX_NAMESPACES_LISTED)}. "
+        f"Exclude them from their environments, or allow the write. The API server said: {denied[names[0]]}"
+    )
+    condition = Condition(_NAMESPACES_LABELLED, holds=False, reason="Denied", message=message)
+    return replace(report, conditions=(*report.conditions, condition))
+
+
 class ProtectionReconciler:
     """Each `reconcile` corrects all differences. After a failure, the next one tries again."""
 
@@ -307,8 +325,12 @@ class ProtectionReconciler:
             snapshot, identities, environments, left_out, self._clock.now(), self._in_force()
         )
         failed = await self._update_authorizer_files(identities, bundle) or failed
-        failed = await self._apply_protection_plan(made) or failed
-        due = await self._write_statuses_once_policies_loaded(made.reports)
+        errors = await self._apply_protection_plan(made)
+        # A denied label is no failure, since some providers let nobody write their namespaces.
+        denied = {name: error for name, error in errors.items() if error.is_denial}
+        failed = next((error for error in errors.values() if not error.is_denial), failed)
+        reports = [_add_denied_labels(report, denied) for report in made.reports]
+        due = await self._write_statuses_once_policies_loaded(reports)
         if failed is not None:
             raise failed
         return due
@@ -363,13 +385,15 @@ class ProtectionReconciler:
                 return error
         return None
 
-    async def _apply_protection_plan(self, protection_plan: ProtectionPlan) -> ApiError | None:
-        failed: ApiError | None = None
+    async def _apply_protection_plan(self, protection_plan: ProtectionPlan) -> dict[str, ApiError]:
+        """Returns the error of each namespace that could not be labelled."""
+        errors = {}
         for namespace, level in protection_plan.levels.items():
-            failed = await self._set_protected_label(namespace, level) or failed
+            if error := await self._set_protected_label(namespace, level):
+                errors[namespace] = error
         if protection_plan.close_registration:
             await self._require_approval_for_new_reviewers()
-        return failed
+        return errors
 
     async def _write_statuses(self, status_updates: Sequence[StatusReport]) -> None:
         """Write the statuses, which say what is in force and who can approve.
