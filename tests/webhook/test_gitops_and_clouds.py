@@ -127,6 +127,7 @@ def test_last_applied_annotation_is_in_the_signed_digest_but_not_in_the_shown_di
         ("arn:aws:sts::111122223333:assumed-role/AWSServiceRoleForAmazonEKS/aws-go-sdk-17", True),
         ("arn:aws-cn:sts::111122223333:assumed-role/AWSServiceRoleForAmazonEKS/x", True),
         ("eks:addon-manager", True),
+        ("eks:vpc-resource-controller", True),
         ("aksService", True),
         ("service-42@container-engine-robot.iam.gserviceaccount.com", True),
         ("arn:aws:sts::111122223333:assumed-role/Admin/AWSServiceRoleForAmazonEKS", False),

@@ -18,6 +18,11 @@ csi-azure-disk:
 - {kind: ServiceAccount, namespace: kube-system, name: csi-azuredisk-controller-sa}
 csi-gce-pd:
 - {kind: ServiceAccount, namespace: gce-pd-csi-driver, name: csi-gce-pd-controller-sa}
+csi-gke:  # the driver that GKE runs in its control plane
+- {kind: User, name: "system:pdcsi-controller"}
+csi-openshift:
+- {kind: ServiceAccount, namespace: openshift-cluster-csi-drivers, name: aws-ebs-csi-driver-controller-sa}
+- {kind: ServiceAccount, namespace: openshift-cluster-csi-drivers, name: azure-disk-csi-driver-controller-sa}
 local-path:
 - {kind: ServiceAccount, namespace: local-path-storage, name: local-path-provisioner-service-account}
 longhorn:

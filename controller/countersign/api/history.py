@@ -25,6 +25,8 @@ This distinguishes the requests of `discard` from those of a job that cleans up 
 """
 UNSEEN_GROUPS: Final = frozenset(
     {GROUP, "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
+    # OpenShift reports an error for a webhook on this group, whose roles are views of RBAC's.
+    | {"authorization.openshift.io"}
     | {
         f"{name}.k8s.io"
         for name in (

@@ -80,6 +80,7 @@ BUILTIN_CONTROLLERS: Final = frozenset(
 _CLOUD_USERS: Final = (
     "arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+",
     "eks:(managed|addon-manager|node-manager)",
+    "eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)",
     "(aks|hcp)Service",
     "service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com",
 )
