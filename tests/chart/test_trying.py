@@ -65,14 +65,13 @@ def test_exemption_preset_exempts_nobody_when_only_agents_require_approval(chart
     )
 
 
-def test_exemption_presets_name_individual_service_accounts(chart: Chart) -> None:
+def test_exemption_presets_name_individual_accounts(chart: Chart) -> None:
     found = render_environment(
         chart, "default", default={"presets": [*PRESETS], "protectFrom": "Everyone"}
     ).exceptions
     assert [(each.namespace, each.name) for each in found] == [
-        (row["namespace"], row["name"]) for rows in PRESETS.values() for row in rows
+        (row.get("namespace", ""), row["name"]) for rows in PRESETS.values() for row in rows
     ]
     assert all(
-        each.kind is SubjectKind.SERVICE_ACCOUNT and each.namespace and "*" not in each.name
-        for each in found
+        (each.namespace or each.kind is SubjectKind.USER) and "*" not in each.name for each in found
     )
