@@ -56,9 +56,10 @@ def _format_list(messages: Iterable[str]) -> Iterator[str]:
                 break
         else:
             groups.append([sentences])
+    shown: set[str] = set()
     for first, *others in groups:
         yield f"- {escape(' '.join(first))}"
-        shown = set(first)
+        shown.update(first)
         for sentences in others:
             if not shown.issuperset(sentences):
                 yield f"  - {escape(_shorten(sentences, shown))}"
@@ -72,7 +73,7 @@ def _count_shared(one: Sequence[str], other: Sequence[str]) -> int:
 
 
 def _shorten(sentences: Sequence[str], shown: set[str]) -> str:
-    """Leaves out the sentences at the start and the end that are already shown."""
-    new = [index for index, sentence in enumerate(sentences) if sentence not in shown]
-    kept = " ".join(sentences[new[0] : new[-1] + 1])
-    return kept if kept.startswith(UNKNOWN) else f"{UNKNOWN} {kept}"
+    """Replaces the sentences that are already shown with an ellipsis, except at the end."""
+    last = max(index for index, sentence in enumerate(sentences) if sentence not in shown)
+    text = " ".join(UNKNOWN if each in shown else each for each in sentences[: last + 1])
+    return re.sub(f"{UNKNOWN}(?: {UNKNOWN})+", UNKNOWN, text)

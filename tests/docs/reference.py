@@ -65,14 +65,27 @@ def load_attacks() -> dict[str, Attack]:
 def _render_attacks_page() -> Iterator[str]:
     yield "# Tested attacks\n"
     yield f"{GENERATED}\n"
-    yield "Each attack on this page is a test that runs against a real API server. The [threat model](threat-model.md#attacks-and-their-results) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
+    yield "Each attack on this page links to a test that describes it, and runs it against a real API server. The [threat model](threat-model.md#attacks-and-their-results) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
     for (answer, profile), heading in RESULTS.items():
-        yield f"\n## {heading}\n\n| Number | Attack | What is tried |\n|---|---|---|"
-        for file, each in load_attacks().items():
-            if (each.answer, each.profile) == (answer, profile):
-                source = ast.parse((ROOT / "tests/jailbreak" / file).read_text())
-                summary = ast.get_docstring(source).partition("\n\n")[0]
-                yield f"| {each.number} | [{escape(each.title)}](../../tests/jailbreak/{file}) | {escape(summary)} |"
+        attacks = {
+            file: each
+            for file, each in load_attacks().items()
+            if (each.answer, each.profile) == (answer, profile)
+        }
+        # Readers have to weigh only the attacks that some installations do not block.
+        is_always_blocked = (answer, profile) == (Answer.BLOCKED, Profile.STANDARD)
+        yield f"\n## {heading}\n"
+        for file, each in attacks.items():
+            item = f"- {each.number}: [{escape(each.title)}](../../tests/jailbreak/{file})"
+            if is_always_blocked:
+                yield item
+            else:
+                yield f"{item}. {escape(_read_attack_summary(file))}"
+
+
+def _read_attack_summary(file: str) -> str:
+    source = ast.parse((ROOT / "tests/jailbreak" / file).read_text())
+    return ast.get_docstring(source).partition("\n\n")[0]
 
 
 def _render_protected_kinds_page() -> Iterator[str]:
