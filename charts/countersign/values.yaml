@@ -287,6 +287,9 @@ default:
   retainVolumes: OnApproval
   # StorageClasses whose volumes retainVolumes: Always leaves out.
   excludedStorageClasses: []
+  # OnApproval records approved deletions, and those of requesters who need approval. Always copies every deleted object, including Secrets, so that
+  # it can be restored for keepDeleted whoever deletes it (docs/operations/undo.md).
+  recordDeletions: OnApproval
   # Who must approve.
   approvals:
     # How many reviewers must approve.

@@ -30,7 +30,8 @@ def review_paths(story, app):
     store = story.world.create("namespaces", get_history_namespace("countersign"))
     paths = {route.path.partition("{")[0] for route in iter_route_contexts(app.routes)} - PROBES
     assert paths >= {"/validate", "/rules", "/label", "/heartbeat", "/history", "/authorize"}
-    return sorted(paths - {"/history"} | {f"/history/{store['metadata']['uid']}"})
+    secret = {"/history", "/deletions"}
+    return sorted(paths - secret | {f"{each}/{store['metadata']['uid']}" for each in secret})
 
 
 async def post_invalid_body(app, paths, *, client_name):
@@ -56,6 +57,6 @@ async def test_every_webhook_route_checks_the_client_certificate_before_parsing_
 
 @pytest.mark.usefixtures("review_paths")
 async def test_history_is_not_found_without_its_secret_path(app):
-    paths = ["/history", "/history/guess"]
+    paths = ["/history", "/history/guess", "/deletions", "/deletions/guess"]
     statuses = await post_invalid_body(app, paths, client_name="kube-apiserver")
     assert statuses == dict.fromkeys(paths, 404)

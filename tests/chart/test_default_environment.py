@@ -104,6 +104,13 @@ def test_retain_volumes_is_rendered_only_if_it_is_always(chart: Chart) -> None:
     assert fields.items() <= render_default_environment(chart, **fields)["spec"].items()
 
 
+def test_record_deletions_is_rendered_only_if_it_is_always(chart: Chart) -> None:
+    unasked = render_default_environment(chart, retainVolumes="Always")
+    assert "recordDeletions" not in unasked["spec"]
+    asked = render_default_environment(chart, recordDeletions="Always")
+    assert parse_environment(asked).records_every_deletion
+
+
 def test_default_environment_protects_everything_unless_set_to_protect_only_data(
     chart: Chart,
 ) -> None:

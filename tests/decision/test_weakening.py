@@ -17,6 +17,7 @@ from countersign.api.types import (
     Protect,
     ProtectedEnvironment,
     ProtectFrom,
+    RecordDeletions,
     Registration,
     RetainVolumes,
     ReviewerKey,
@@ -63,6 +64,7 @@ BASE = build_environment(
     use_within=HOUR,
 )
 BASE = replace(BASE, retain_volumes=RetainVolumes.ALWAYS, excluded_storage_classes=("local",))
+BASE = replace(BASE, record_deletions=RecordDeletions.ALWAYS)
 
 
 def change_approval_rules(**changes):
@@ -91,6 +93,7 @@ WEAKER = [
     ({"protect": Protect.DATA}, "only data"),
     ({"keep_deleted": HOUR}, "for a shorter time"),
     ({"retain_volumes": RetainVolumes.ON_APPROVAL}, "no longer always retained"),
+    ({"record_deletions": RecordDeletions.ON_APPROVAL}, "no longer always recorded"),
     ({"excluded_storage_classes": ("local", "fast")}, "fewer StorageClasses"),
     ({"cloud_accounts": ()}, "the cloud account payments/deployer"),
     ({"mode": Mode.AUDIT}, "changes to Audit mode"),

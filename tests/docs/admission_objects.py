@@ -15,8 +15,10 @@ from typing import Any
 
 from countersign.api.history import NAME as HISTORY
 from countersign.api.types import GroupResource, Mode, ProtectFrom, Suspension
+from countersign.features.undo.history.always_scope import RecordedNamespaces
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
+    build_always_webhook,
     build_history_webhooks,
     build_retained_data_discard_webhook,
 )
@@ -53,6 +55,7 @@ _WEBHOOKS = {
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
         "aside": "An older plugin's `undo` replaces an object, which must be saved first. On Gardener, this webhook fails open.",
+        "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
         "aside-deletions": "An older plugin's `undo` deletes an object.",
         "discard": "A person discards retained data, where people's requests require approval.",
     },
@@ -157,6 +160,8 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
         protects_from_people=True,
         fail_open_deletions=deletions,
     )
+    recorded = RecordedNamespaces(frozenset({"payments"}))
+    webhooks.append(build_always_webhook(hardened.SITE, ("apps",), recorded, "/deletions"))
     yield {
         "metadata": {"name": HISTORY},
         "webhooks": [*webhooks, build_retained_data_discard_webhook(hardened.SITE)],

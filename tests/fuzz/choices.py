@@ -236,6 +236,7 @@ _SETTINGS: Final = {
     "except": _EXCEPTIONS,
     "ownWork": st.sampled_from(["30m", "1h", "24h"]),
     "keepDeleted": st.sampled_from(["0s", "24h", "168h", "720h"]),
+    "recordDeletions": st.sampled_from(["OnApproval", "Always"]),
     "retainVolumes": st.sampled_from(["OnApproval", "Always"]),
     "protect": st.sampled_from(["Everything", "Data"]),
     "mode": st.sampled_from(["Enforce", "Enforce", "Audit"]),

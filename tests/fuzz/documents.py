@@ -268,6 +268,7 @@ def is_weakened(old: Json, new: Json) -> bool:
             parse_time_span(new.get("keepDeleted", "168h"))
             < parse_time_span(old.get("keepDeleted", "168h")),
             old.get("retainVolumes") == "Always" and new.get("retainVolumes") != "Always",
+            old.get("recordDeletions") == "Always" and new.get("recordDeletions") != "Always",
             new.get("protect") == "Data" and old.get("protect") != "Data",
             (mode(before), mode(after)) == ("Enforce", "Audit"),
             get_required_approvals(after) < get_required_approvals(before),

@@ -315,6 +315,8 @@ def _generate_environment_cases() -> Iterator[ValidationCase]:
     yield _build_case(kind, "kept for ever", "keepDeleted", "forever")
     yield _build_case(kind, "always retained", "retainVolumes", "Always", refused=False)
     yield _build_case(kind, "never retained", "retainVolumes", "Never")
+    yield _build_case(kind, "always recorded", "recordDeletions", "Always", refused=False)
+    yield _build_case(kind, "never recorded", "recordDeletions", "Never")
     yield _build_case(kind, "a class left out", "excludedStorageClasses", ["gp3"], refused=False)
     yield _build_case(kind, "a pattern of classes", "excludedStorageClasses", ["gp*"])
     yield _build_case(kind, "use within no time", "approvals.useWithin", "0h0m")

@@ -328,6 +328,14 @@ spec:
                 type: array
                 description: 'StorageClasses whose volumes `retainVolumes: Always` leaves out. Approved deletions and own work still retain them.'
                 x-kubernetes-list-type: set
+              recordDeletions:
+                description: 'OnApproval (the default): the history records approved deletions, and those of requesters who need approval. Always:
+                  it copies every deleted object, including Secrets, so that it can be restored for keepDeleted whoever deletes it. This also
+                  applies in Audit mode.'
+                enum:
+                - OnApproval
+                - Always
+                type: string
               resources:
                 description: 'Additional kinds whose deletion requires approval: in the environment''s namespaces, or everywhere when cluster-scoped.'
                 items:

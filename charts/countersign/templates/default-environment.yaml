@@ -48,6 +48,9 @@ spec:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
+  {{- if eq (.recordDeletions | default "") "Always" }}
+  recordDeletions: Always
+  {{- end }}
   mode: {{ .mode }}
   approvals:
     {{- toYaml .approvals | nindent 4 }}
@@ -91,6 +94,9 @@ spec:
   excludedStorageClasses:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- end }}
+  {{- if eq (.recordDeletions | default "") "Always" }}
+  recordDeletions: Always
   {{- end }}
   {{- if .peopleConfirm }}
   peopleConfirm: true

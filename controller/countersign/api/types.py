@@ -48,6 +48,13 @@ class RetainVolumes(StrEnum):
     ALWAYS = "Always"
 
 
+class RecordDeletions(StrEnum):
+    """When the history records deletions by requesters who need no approval."""
+
+    ON_APPROVAL = "OnApproval"
+    ALWAYS = "Always"
+
+
 class Profile(StrEnum):
     """`HARDENED` denies agents more than `STANDARD` (docs/security/hardened-profile.md)."""
 
@@ -272,6 +279,7 @@ class ProtectedEnvironment:
     retain_volumes: RetainVolumes = RetainVolumes.ON_APPROVAL
     excluded_storage_classes: tuple[str, ...] = ()
     """The StorageClasses whose volumes are not retained in advance."""
+    record_deletions: RecordDeletions = RecordDeletions.ON_APPROVAL
     in_force: bool = field(default=False, compare=False)
     """Whether the operator has reported that the API server applies the current spec."""
 
@@ -279,6 +287,11 @@ class ProtectedEnvironment:
     def retains_in_advance(self) -> bool:
         """Whether bound volumes are retained, whoever deletes them. The mode does not matter."""
         return self.retain_volumes is RetainVolumes.ALWAYS and bool(self.keep_deleted)
+
+    @property
+    def records_every_deletion(self) -> bool:
+        """The mode does not matter."""
+        return self.record_deletions is RecordDeletions.ALWAYS and bool(self.keep_deleted)
 
     @property
     def protected_cloud_accounts(self) -> tuple[CloudAccount, ...]:

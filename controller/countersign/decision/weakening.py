@@ -13,6 +13,7 @@ from countersign.api.types import (
     Namespace,
     Protect,
     ProtectedEnvironment,
+    RecordDeletions,
     Registration,
     RetainVolumes,
     Reviewer,
@@ -95,6 +96,11 @@ def list_changes_weakening_environment(
             "the volumes of fewer StorageClasses are always retained",
             retained_always
             and _has_new_items(old.excluded_storage_classes, new.excluded_storage_classes),
+        ),
+        (
+            "deletions are no longer always recorded",
+            old.record_deletions is RecordDeletions.ALWAYS
+            and new.record_deletions is not RecordDeletions.ALWAYS,
         ),
         (
             "people confirm their own changes, without a reviewer",

@@ -16,6 +16,7 @@ from countersign.api.types import (
     Protect,
     ProtectedEnvironment,
     ProtectFrom,
+    RecordDeletions,
     Registration,
     RetainVolumes,
     Selector,
@@ -319,6 +320,13 @@ class ProtectedEnvironmentSpec(Closed):
             json_schema_extra=SET,
         ),
     ] = None  # no CRD default: older pods cannot read an environment that has this field
+    record_deletions: Annotated[
+        RecordDeletions | None,
+        Field(
+            description="OnApproval (the default): the history records approved deletions, and those of requesters who need approval. "
+            "Always: it copies every deleted object, including Secrets, so that it can be restored for keepDeleted whoever deletes it. This also applies in Audit mode."
+        ),
+    ] = None  # no CRD default: older pods cannot read an environment that has this field
     resources: Annotated[
         tuple[ResourceModel, ...],
         Field(
@@ -462,6 +470,7 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
         people_confirm=bool(spec.people_confirm),
         retain_volumes=spec.retain_volumes or RetainVolumes.ON_APPROVAL,
         excluded_storage_classes=spec.excluded_storage_classes or (),
+        record_deletions=spec.record_deletions or RecordDeletions.ON_APPROVAL,
         in_force=is_in_force(obj),
     )
 

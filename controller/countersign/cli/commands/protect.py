@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP
-from countersign.api.types import ProtectFrom, RetainVolumes
+from countersign.api.types import ProtectFrom, RecordDeletions, RetainVolumes
 from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.apply import (
     add_apply_flags,
@@ -38,6 +38,7 @@ _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
   {program} protect payments --required 3                change only the number of approvals
   {program} protect payments --required 1 --retain-volumes Always    keep its disks for undo, whoever deletes them
+  {program} protect payments --required 1 --record-deletions Always  likewise, copy its objects and Secrets
   {program} protect vault --required 1 --from People     people need approval too
   {program} protect shop --people-confirm                people confirm their own deletions with a security key
   {program} protect production --selector tier=production --required 1 --from People    protect all namespaces with this label
@@ -93,6 +94,11 @@ def protect_command(arguments: Sequence[str]) -> int:
         choices=[each.value for each in RetainVolumes],
         help="with Always, the disks of deleted PVCs stay for undo, whoever deletes them (default for a new environment: OnApproval)",
     )
+    parser.add_argument(
+        "--record-deletions",
+        choices=[each.value for each in RecordDeletions],
+        help="with Always, deleted objects and Secrets are copied for undo, whoever deletes them (default for a new environment: OnApproval)",
+    )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
     if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
@@ -112,6 +118,7 @@ def protect_command(arguments: Sequence[str]) -> int:
                     labels=labels,
                     allow_self_confirmation=options.people_confirm,
                     retain_volumes=options.retain_volumes,
+                    record_deletions=options.record_deletions,
                 )
             ],
         )
@@ -126,6 +133,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         labels,
         allow_self_confirmation=options.people_confirm,
         retain_volumes=options.retain_volumes,
+        record_deletions=options.record_deletions,
     )
     check_enough_reviewers(cluster, document)
     if labels:
@@ -161,6 +169,7 @@ def build_environment_manifest(
     *,
     allow_self_confirmation: bool = False,
     retain_volumes: str | None = None,
+    record_deletions: str | None = None,
 ) -> Json:
     """Builds the ProtectedEnvironment to apply.
 
@@ -198,6 +207,7 @@ def build_environment_manifest(
             **({"protectFrom": protect_from} if protect_from else {}),
             **({"peopleConfirm": True} if allow_self_confirmation else {}),
             **({"retainVolumes": retain_volumes} if retain_volumes else {}),
+            **({"recordDeletions": record_deletions} if record_deletions else {}),
             "approvals": {
                 **(
                     get_mapping(old, "spec", "approvals")

@@ -1,18 +1,26 @@
-"""Adds the history to the webhook: the route /history, and the recorder of allowed writes."""
+"""Adds the history to the webhook: its routes, and the recorder of allowed writes."""
+
+from functools import partial
+from http import HTTPStatus
 
 from fastapi import Request, Response
 
 from countersign.api.history import get_history_namespace
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.features.undo.history.always import AlwaysRecorder
 from countersign.features.undo.history.copy_rule import CopyRule
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.endpoint import HistoryEndpoint
-from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.entry_writer import (
+    HistoryEntryWriter,
+    create_changes_counter,
+)
 from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.shares import FullShares
-from countersign.features.undo.history.webhook_configuration import PATH
-from countersign.http.admission_review import decode_admission_review
-from countersign.http.review_route import create_admission_review_router
+from countersign.features.undo.history.webhook_configuration import ALWAYS_PATH, PATH
+from countersign.http.admission_review import decode_admission_review, encode_admission_response
+from countersign.http.review_route import HttpReply, create_admission_review_router
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
@@ -22,11 +30,12 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
     dependencies = context.dependencies
     store = get_history_namespace(settings.namespace)
     creations = CreationLookup(api, store=store)
-    # Build the writer even if the history is disabled, so that its metrics always exist.
-    writer = HistoryEntryWriter(api, context.metrics.registry, creations, store=store)
+    # The metric exists even if the history is disabled.
+    counter = create_changes_counter(context.metrics.registry)
     if not settings.history:
         return WebhookExtension()
 
+    writer = HistoryEntryWriter(api, counter, creations, store=store)
     shares = FullShares(api, dependencies.clock, store=store)
     rule = CopyRule(writer, creations, shares, with_secrets=settings.history_secrets)
     recorder = HistoryRecorder(api, dependencies.state, dependencies.clock, settings, writer, rule)
@@ -40,9 +49,29 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         context.log_attempt(review)
         return await endpoint.answer_review(review)
 
+    always_writer = HistoryEntryWriter(api, counter, creations, store=store)
+    always = AlwaysRecorder(
+        dependencies.state, dependencies.clock, settings, always_writer, counter
+    )
+    always_router = create_admission_review_router()
+
+    @always_router.post(ALWAYS_PATH)
+    async def record_deletion(request: Request) -> Response:
+        review = decode_admission_review(await request.body())
+        await always.record(review)
+        allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
+        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, allow))
+
+    async def drain() -> None:
+        await writer.drain()
+        await always.drain()
+
     return WebhookExtension(
-        routers=[router],
-        secret_paths={PATH: endpoint.get_path},
+        routers=[router, always_router],
+        secret_paths={
+            PATH: endpoint.get_path,
+            ALWAYS_PATH: partial(endpoint.get_path, ALWAYS_PATH),
+        },
         recorder=recorder,
-        finish=writer.drain,
+        finish=drain,
     )

@@ -30,6 +30,7 @@ class ApprovedDeletionScope(NamedTuple):
     def includes_history_entry(self, entry: HistoryEntry) -> bool:
         if (
             entry.operation != DELETE
+            or entry.always
             or entry.at < self.since
             or not self.involves_deleted_object(entry)
         ):

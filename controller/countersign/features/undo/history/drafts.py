@@ -1,6 +1,6 @@
 """Builds the history entry for a write, before anything is stored."""
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
@@ -13,7 +13,10 @@ from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.bodies import build_history_entry_body, pack_body
 from countersign.features.undo.history.destruction import find_environments, locate_object
 from countersign.features.undo.history.entry import HistoryEntry
-from countersign.features.undo.history.kinds import must_store_history_in_secret
+from countersign.features.undo.history.kinds import (
+    is_ephemeral_object,
+    must_store_history_in_secret,
+)
 from countersign.features.undo.history.storage import HELM_LABELS, generate_entry_name
 from countersign.kube.document import get_list, get_string, get_string_map, get_uid
 
@@ -31,6 +34,16 @@ class Draft(NamedTuple):
     body: bytes
     environments: str
     labels: Mapping[str, str]
+
+
+def is_recordable(request: Request, excluded_namespaces: Container[str]) -> bool:
+    place = locate_object(request)
+    subject = request.old_object or request.object or {}
+    return not (
+        place.effective_namespace in excluded_namespaces
+        or is_ephemeral_object(place, subject)
+        or get_string(subject, "metadata", "deletionTimestamp")
+    )
 
 
 def draft_entry(

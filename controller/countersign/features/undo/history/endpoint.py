@@ -23,7 +23,10 @@ from countersign.features.undo.history.copy_rule import (
 from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.routing import is_left_to_decision
-from countersign.features.undo.history.webhook_configuration import build_history_webhook_url_path
+from countersign.features.undo.history.webhook_configuration import (
+    PATH,
+    build_history_webhook_url_path,
+)
 from countersign.http.admission_review import InvalidReviewError, encode_admission_response
 from countersign.http.review_route import HttpReply
 from countersign.kube.errors import CannotDecideError
@@ -49,13 +52,13 @@ class HistoryEndpoint:
         self._rule = rule
         self._follow_ups = follow_ups
 
-    def get_path(self) -> str:
+    def get_path(self, route: str = PATH) -> str:
         """Return the URL path to which the API server posts, or "" while it is unknown."""
         try:
             snapshot = self._dependencies.state.snapshot()
         except CannotDecideError:
             return ""
-        return build_history_webhook_url_path(snapshot, self._settings.namespace)
+        return build_history_webhook_url_path(snapshot, self._settings.namespace, route)
 
     async def answer_review(self, request: Request) -> HttpReply:
         """Record the request or deny it, and return the reply for the API server.

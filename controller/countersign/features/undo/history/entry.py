@@ -34,6 +34,11 @@ FORMAT: Final = "1"
 
 Readers skip entries of other versions, and ignore fields that they do not know.
 """
+ALWAYS: Final = "always"
+"""Replaces FORMAT on the entries of `recordDeletions: Always`, which have the same format.
+
+So versions without that setting neither select nor count them.
+"""
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
 LABEL_SECOND: Final = f"{GROUP}/second"
@@ -115,6 +120,7 @@ class HistoryEntry(NamedTuple):
     `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
     `has_gap` means that a later update of this object by the same agent was evicted.
     `subresource` says what a CONNECT opened, such as "exec". Earlier versions did not record it.
+    `always` means that `recordDeletions: Always` recorded it (always.py).
     """
 
     name: str
@@ -135,6 +141,7 @@ class HistoryEntry(NamedTuple):
     destroys: str = ""
     has_gap: bool = False
     subresource: str = ""
+    always: bool = False
 
     @property
     def author(self) -> str:
@@ -167,7 +174,7 @@ class HistoryEntry(NamedTuple):
 
     def metadata(self) -> Json:
         labels = {
-            LABEL_HISTORY: FORMAT,
+            LABEL_HISTORY: ALWAYS if self.always else FORMAT,
             LABEL_NAMESPACE: self.place.effective_namespace,
             LABEL_SECOND: str(int(self.at.timestamp())),
         }
@@ -183,7 +190,8 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
 
     Strings are interned, since the operator holds all entries in memory.
     """
-    if get_string(config_map, "metadata", "labels", LABEL_HISTORY) != FORMAT:
+    label = get_string(config_map, "metadata", "labels", LABEL_HISTORY)
+    if label not in (FORMAT, ALWAYS):
         return None
     try:
         head = parse_json(get_string(config_map, "metadata", "annotations", HEADER_KEY))
@@ -208,6 +216,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             destroys=intern(get_string(head, "destroys")),
             has_gap=head.get("gap") is True,
             subresource=intern(get_string(head, "subresource")),
+            always=label == ALWAYS,
         )
     except (ValueError, KeyError, TypeError):
         return None

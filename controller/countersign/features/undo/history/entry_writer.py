@@ -50,9 +50,21 @@ class HistoryWriteFailure(NamedTuple):
         return f"writing the history failed with HTTP status {self.status}"
 
 
+def create_changes_counter(registry: CollectorRegistry) -> Counter:
+    counter = Counter(
+        "countersign_history_changes_total",
+        "Changes for the history, by whether they were recorded.",
+        ["kept"],
+        registry=registry,
+    )
+    counter.labels("false")
+    counter.labels("true")
+    return counter
+
+
 class HistoryEntryWriter:
     def __init__(
-        self, api: Api, registry: CollectorRegistry, creations: CreationLookup, *, store: str
+        self, api: Api, changes_counter: Counter, creations: CreationLookup, *, store: str
     ) -> None:
         self._api = api
         self._creations = creations
@@ -61,13 +73,7 @@ class HistoryEntryWriter:
         # History ConfigMaps whose accompanying Secret could not be created. They are reused, since
         # a controller retries for an hour and must not add a ConfigMap each time.
         self._incomplete_entries: dict[object, JsonObject] = {}
-        self._changes_counter = Counter(
-            "countersign_history_changes_total",
-            "Changes for the history, by whether they were recorded.",
-            ["kept"],
-            registry=registry,
-        )
-        self._changes_counter.labels("false")
+        self._changes_counter = changes_counter
 
     async def write(
         self, draft: Draft, *, timeout: float | None = None

@@ -5,11 +5,12 @@ agent or the approved deletion that uses the most space. First copies take up sp
 but are never evicted (shares.py).
 """
 
-from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from countersign.features.undo.history.entry import CONNECT, DELETE, HistoryEntry
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import ALWAYS, CONNECT, DELETE, HistoryEntry
 
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
 CONNECTIONS: Final = "connections"
@@ -19,6 +20,7 @@ _POOL_SHARES: Final[Mapping[str, float]] = {
     UPDATES: 1 / 2,
     # in addition to the store's size
     CONNECTIONS: 1 / 20,
+    ALWAYS: 1 / 4,
 }
 AGENT_SHARE: Final = 1 / 16
 """The part of the store that one agent's first copies may fill."""
@@ -114,3 +116,51 @@ def _order_for_eviction(
         key=lambda each: (each.size < _LARGE_ENTRY_BYTES, bool(each.lost), each.at),
         reverse=True,
     )
+
+
+def select_always_recorded_to_evict(
+    entries: Sequence[HistoryEntry], max_bytes: int
+) -> Iterator[tuple[HistoryEntry, HistoryEntry]]:
+    """Yield the entries of `recordDeletions: Always` to evict, each with the root of its cascade.
+
+    A cascade counts for whoever began it. The largest user loses its oldest cascade first, so one
+    time for each user and namespace says which deletions are incomplete (`build_eviction_key`).
+    """
+    pool = [each for each in entries if each.always]
+    costs = {each.name: compute_entry_storage_cost(each, max_bytes) for each in pool}
+    over = sum(costs.values()) - max_bytes * _POOL_SHARES[ALWAYS]
+    if over <= 0:
+        return
+    # If both kinds of entry record one deletion, the one in this pool stands for it.
+    copied = {(each.uid, each.username) for each in pool}
+    cascades = Cascades(
+        each for each in entries if each.always or (each.uid, each.username) not in copied
+    )
+    roots = {each.name: each for each in pool}
+    for root in cascades.roots:
+        roots |= {each.name: root for each in cascades.expand([root])}
+    # Within a cascade, its causes go last, since they connect the rest.
+    pool.sort(
+        key=lambda each: (
+            roots[each.name].at,
+            roots[each.name] is each,
+            cascades.has_effects(each),
+            -each.size,
+        )
+    )
+    queues: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    taken = Counter[str]()
+    for entry in reversed(pool):
+        queues[roots[entry.name].author].append(entry)
+        taken[roots[entry.name].author] += costs[entry.name]
+    while over > 0:
+        whose = max(taken, key=taken.__getitem__)
+        entry = queues[whose].pop()
+        taken[whose] -= costs[entry.name]
+        over -= costs[entry.name]
+        yield entry, roots[entry.name]
+
+
+def build_eviction_key(namespace: str, username: str) -> str:
+    """Under this key, `REACH` has the start of the newest cascade that has lost an entry."""
+    return f"{namespace}/{username.casefold()}"

@@ -43,7 +43,7 @@ _UNSEALED_GROUPS: Final = (
     "policy",
     *(f"{name}.k8s.io" for name in ("discovery", "networking", "scheduling", "storage")),
 )
-_RECREATED_BY_CONTROLLERS: Final = (
+RECREATED_BY_CONTROLLERS: Final = (
     "pods",
     "replicasets.apps",
     "controllerrevisions.apps",
@@ -105,8 +105,16 @@ def is_ephemeral_object(place: ObjectLocation, document: JsonObject) -> bool:
         "openshift-service-ca.crt",
     ):
         return True
-    if place.qualified_resource in _RECREATED_BY_CONTROLLERS:
+    if place.qualified_resource in RECREATED_BY_CONTROLLERS:
         return any(owner.get("controller") for owner in owners)
     return place.qualified_resource in _POD_OWNED_KINDS and any(
         get_string(owner, "kind") == "Pod" for owner in owners
     )
+
+
+def get_token_account_uid(place: ObjectLocation, document: JsonObject) -> str:
+    """The UID of the ServiceAccount whose token this Secret holds, or "" for any other object."""
+    is_token = get_string(document, "type") == "kubernetes.io/service-account-token"
+    if place.qualified_resource != "secrets" or not is_token:
+        return ""
+    return get_string(document, "metadata", "annotations", "kubernetes.io/service-account.uid")

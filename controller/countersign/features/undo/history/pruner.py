@@ -18,6 +18,7 @@ from countersign.features.undo.history.approved_deletions import (
     parse_deletion_scope,
 )
 from countersign.features.undo.history.entry import (
+    ALWAYS,
     CONNECT,
     DELETE,
     LABEL_NAMESPACE,
@@ -26,7 +27,12 @@ from countersign.features.undo.history.entry import (
     HistoryEntry,
     parse_history_entry,
 )
-from countersign.features.undo.history.eviction import SIGNED, select_history_entries_to_evict
+from countersign.features.undo.history.eviction import (
+    SIGNED,
+    build_eviction_key,
+    select_always_recorded_to_evict,
+    select_history_entries_to_evict,
+)
 from countersign.features.undo.history.shares import (
     SHARES,
     build_shares_config_map,
@@ -46,7 +52,7 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
-from countersign.kube.times import render_time
+from countersign.kube.times import render_time, render_time_microseconds
 
 _PRUNE_INTERVAL: Final = timedelta(seconds=4)
 # The pause between prunes grows by one _PRUNE_INTERVAL for each multiple of this many history
@@ -100,7 +106,7 @@ class HistoryPruneReconciler:
             self._drop_cached_entry(get_name(document))
             return
         self._entries[entry.name] = entry
-        if entry.operation == DELETE:
+        if entry.operation == DELETE and not entry.always:
             self._deleted[entry.uid] = max(entry.at, self._deleted.get(entry.uid, entry.at))
 
     def _drop_cached_entry(self, name: str) -> None:
@@ -115,7 +121,8 @@ class HistoryPruneReconciler:
         """
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
-        return [entry for each in get_list(found, "items") if (entry := parse_history_entry(each))]
+        entries = map(parse_history_entry, get_list(found, "items"))
+        return [entry for entry in entries if entry and not entry.always]
 
     def get_deletion_time(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""
@@ -149,18 +156,25 @@ class HistoryPruneReconciler:
         first_copies = select_first_copies(
             entry for entry, record in entries if not record and entry.until > now
         )
+        current = [(entry, record) for entry, record in entries if record or entry.until > now]
         pushed = list(
             select_history_entries_to_evict(
-                ((entry, record) for entry, record in entries if record or entry.until > now),
+                ((entry, record) for entry, record in current if not entry.always),
                 self._size,
                 {entry.name for entry in first_copies},
             )
         )
+        times = [(pool, entry.author, render_time(entry.at)) for entry, pool in pushed]
+        unexpired = [entry for entry, _ in current]
+        for entry, root in select_always_recorded_to_evict(unexpired, self._size):
+            pushed.append((entry, ALWAYS))
+            key = build_eviction_key(root.place.effective_namespace, root.username)
+            times.append((ALWAYS, key, render_time_microseconds(root.at)))
         shares = measure_shares(first_copies, self._size)
         self._gauge(shares)
         if pushed:
             await self._mark_gaps(first_copies, pushed)
-            await self._record_newest_evicted_entry_times(pushed)
+            await self._record_newest_evicted_entry_times(times)
         await run_in_batches(
             [*pushed, *((entry, "") for entry in over)][:_MAX_DELETIONS_PER_PASS],
             self._evict_history_entry,
@@ -267,8 +281,9 @@ class HistoryPruneReconciler:
         self._drop_cached_entry(entry.name)
 
     async def _record_newest_evicted_entry_times(
-        self, evictions: Sequence[tuple[HistoryEntry, str]]
+        self, evictions: Sequence[tuple[str, str, str]]
     ) -> None:
+        """Each eviction is a pool, whose entry it was, and a time."""
         try:
             found = await self._api.get(f"{self.path}/{REACH}")
         except NotFoundError:
@@ -276,10 +291,8 @@ class HistoryPruneReconciler:
                 self.path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REACH}}
             )
         reach: Json = parse_json(get_string(found, "data", REACH) or "{}")
-        for entry, pool in evictions:
-            reach.setdefault(pool, {})[entry.author] = max(
-                get_string(reach, pool, entry.author), render_time(entry.at)
-            )
+        for pool, whose, time in evictions:
+            reach.setdefault(pool, {})[whose] = max(get_string(reach, pool, whose), time)
         newest = {
             pool: dict(sorted(times.items(), key=lambda each: each[1])[-_MAX_AGENTS_IN_REACH:])
             for pool, times in reach.items()

@@ -33,9 +33,8 @@ from countersign.features.undo.history.destruction import (
     gains_owner,
     locate_object,
 )
-from countersign.features.undo.history.drafts import TOO_LARGE, Draft, draft_entry
+from countersign.features.undo.history.drafts import TOO_LARGE, Draft, draft_entry, is_recordable
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
-from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.features.undo.history.routing import may_be_left_to_decision
 from countersign.features.undo.history.storage import probe_history_store
 from countersign.kube.api import Api, ApiError, Clock
@@ -80,7 +79,7 @@ class HistoryRecorder:
         is_approved = allow.reason in BY_APPROVAL or allow.reason is Reason.OWN_WORK
         if (
             not is_approved
-            and self._is_recordable(request)
+            and is_recordable(request, self._own_namespaces)
             and await self._rule.applies_to(request, snapshot)
             and (draft := self._draft_entry(request, snapshot))
         ):
@@ -181,15 +180,6 @@ class HistoryRecorder:
         except ApiError:
             return {}
 
-    def _is_recordable(self, request: Request) -> bool:
-        place = locate_object(request)
-        subject = request.old_object or request.object or {}
-        return not (
-            place.effective_namespace in self._own_namespaces
-            or is_ephemeral_object(place, subject)
-            or get_string(subject, "metadata", "deletionTimestamp")
-        )
-
     def _draft_entry(self, request: Request, snapshot: Snapshot) -> Draft | None:
         return draft_entry(request, snapshot, self._clock.now(), with_secrets=self._with_secrets)
 
@@ -237,7 +227,7 @@ class HistoryRecorder:
         CannotDecideError.
         """
         snapshot = self._state.snapshot()
-        if not self._is_recordable(request):
+        if not is_recordable(request, self._own_namespaces):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
         is_aside = _is_put_aside(request, snapshot)

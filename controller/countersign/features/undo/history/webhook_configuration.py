@@ -25,9 +25,11 @@ from countersign.api.names import (
 )
 from countersign.api.types import ProtectFrom
 from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.always_scope import RecordedNamespaces
 from countersign.features.undo.history.entry import HEADER_KEY, UNDO_FIELD_MANAGER
 from countersign.features.undo.history.kinds import (
     RECORDED_CORE_RESOURCES,
+    RECREATED_BY_CONTROLLERS,
     is_custom_resource_group,
 )
 from countersign.kube.cel import (
@@ -55,6 +57,7 @@ from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LENGTH
 
 PATH: Final = "/history"
+ALWAYS_PATH: Final = "/deletions"
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _LABELLED_KINDS: Final = {
     "": ("persistentvolumeclaims", "pods", "services"),
@@ -103,13 +106,15 @@ class ApprovedDeletionTargets:
 _NO_DELETIONS: Final = ApprovedDeletionTargets()
 
 
-def build_history_webhook_url_path(snapshot: Snapshot, own_namespace: str) -> str:
+def build_history_webhook_url_path(
+    snapshot: Snapshot, own_namespace: str, route: str = PATH
+) -> str:
     """The URL path of the history webhook. It contains the UID of the history's namespace.
 
     So a pod without permissions in the cluster cannot post forged changes.
     """
     store = snapshot.namespaces.get(get_history_namespace(own_namespace))
-    return f"{PATH}/{store.meta.uid}" if store else ""
+    return f"{route}/{store.meta.uid}" if store else ""
 
 
 def build_history_webhook_configuration(
@@ -337,6 +342,37 @@ def _build_approved_deletion_webhooks(
             )
         )
     return entries
+
+
+def build_always_webhook(
+    cluster_config: ClusterConfig,
+    api_groups: Collection[str],
+    namespaces: RecordedNamespaces,
+    path: str,
+) -> Json:
+    """Build the webhook entry for `recordDeletions: Always`.
+
+    A hanging webhook costs its timeout for each object, one after another. So the timeout is the
+    shortest possible, and the conditions leave out most of what would not be recorded anyway.
+    """
+    core = [each for each in RECORDED_CORE_RESOURCES if each != "pods"]
+    rules = _build_webhook_rules(
+        core, sorted({*api_groups} - UNSEEN_GROUPS), ["DELETE"], "Namespaced"
+    )
+    is_recreated = join_with_and(
+        f'request.resource.resource + "." + request.resource.group in {quote_string_list(RECREATED_BY_CONTROLLERS)}',
+        "oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false))",
+    )
+    operator = "NotIn" if namespaces.is_inverted else "In"
+    return _build_history_webhook(
+        cluster_config,
+        "always",
+        [*rules, ResourceRule("", ["namespaces"], ["DELETE"]).render()],
+        negate(join_with_or("has(oldObject.metadata.deletionTimestamp)", is_recreated)),
+        namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, namespaces.names, operator),
+        clientConfig=build_client_config(cluster_config, path),
+        timeoutSeconds=1,
+    )
 
 
 def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:

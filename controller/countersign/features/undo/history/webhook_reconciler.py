@@ -11,9 +11,12 @@ from countersign.api.types import GroupResource, Mode, ProtectFrom
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import may_own_lasting_objects
+from countersign.features.undo.history.always_scope import AlwaysScope
 from countersign.features.undo.history.approved_deletions import parse_deletion_scope
 from countersign.features.undo.history.webhook_configuration import (
+    ALWAYS_PATH,
     ApprovedDeletionTargets,
+    build_always_webhook,
     build_history_webhook_configuration,
     build_history_webhook_url_path,
     build_history_webhooks,
@@ -74,6 +77,7 @@ class HistoryWebhookReconciler:
         self._wake = wake
         self._enabled = enabled
         self._deleted_at = deleted_at
+        self._always_scope = AlwaysScope()
         self._written: JsonObject = {}
         # for each approved deletion, by its record's name: since when the history webhook is
         # configured to record it
@@ -166,6 +170,10 @@ class HistoryWebhookReconciler:
             if self._enabled
             else []
         )
+        recorded = self._always_scope.update(snapshot, cluster_config.namespace, now)
+        if self._enabled and recorded.names:
+            path = build_history_webhook_url_path(snapshot, cluster_config.namespace, ALWAYS_PATH)
+            entries.append(build_always_webhook(cluster_config, self._groups[1], recorded, path))
         entries += [build_retained_data_discard_webhook(cluster_config)] if holds_people else []
         if entries != self._written.get("webhooks"):
             try:

@@ -1,0 +1,103 @@
+"""Records the deletions in environments with `recordDeletions: Always`, whoever makes them.
+
+They arrive through a webhook entry of their own, which fails open, and they are always allowed.
+Their writes have a queue of their own, so that a large prune delays no copy that an agent or an
+approved deletion waits for.
+"""
+
+import asyncio
+import logging
+from typing import Final
+
+from prometheus_client import Counter
+
+from countersign.api.names import LABEL_HISTORY
+from countersign.cache.views import CachedState
+from countersign.config.settings import Settings
+from countersign.decision.identify import Agent
+from countersign.decision.request import Operation, Request
+from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
+from countersign.features.undo.history.drafts import Draft, draft_entry, is_recordable
+from countersign.features.undo.history.entry import ALWAYS
+from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.kinds import get_token_account_uid
+from countersign.kube.api import Clock
+
+_log: Final = logging.getLogger(__name__)
+
+_MAX_PARALLEL_WRITES: Final = 8
+_MAX_QUEUED_BYTES: Final = 24 * 2**20
+_BYTES_PER_TASK: Final = 8 * 2**10
+# Seconds, less than the API server waits (webhook_configuration.py).
+_MAX_WAIT: Final = 0.5
+
+
+class AlwaysRecorder:
+    def __init__(
+        self,
+        state: CachedState,
+        clock: Clock,
+        settings: Settings,
+        writer: HistoryEntryWriter,
+        changes_counter: Counter,
+    ) -> None:
+        self._state = state
+        self._clock = clock
+        self._settings = settings
+        self._writer = writer
+        self._changes_counter = changes_counter
+        self._slots = asyncio.Semaphore(_MAX_PARALLEL_WRITES)
+        # each unfinished write, with the memory that it holds
+        self._queue: dict[asyncio.Task[None], int] = {}
+
+    async def record(self, request: Request) -> None:
+        """Queue the copy. Wait for it only if writes lag behind, which slows the deleter down."""
+        try:
+            draft = self._draft_entry(request)
+        except Exception as error:  # noqa: BLE001  # No object, however malformed, may fail its deletion
+            self._report_loss(request, type(error).__name__)
+            return
+        if draft is None:
+            return
+        size = len(draft.body) + _BYTES_PER_TASK
+        if sum(self._queue.values()) + size > _MAX_QUEUED_BYTES:
+            self._report_loss(request, "too many copies are waiting to be written")
+            return
+        task = asyncio.create_task(self._write(draft))
+        self._queue[task] = size
+        task.add_done_callback(self._queue.pop)
+        if len(self._queue) > _MAX_PARALLEL_WRITES:
+            await asyncio.wait([task], timeout=_MAX_WAIT)
+
+    async def drain(self) -> None:
+        await asyncio.gather(*self._queue)
+
+    def _draft_entry(self, request: Request) -> Draft | None:
+        """The webhook entry has selected the namespace (always_scope.py)."""
+        if request.operation is not Operation.DELETE or request.dry_run:
+            return None
+        if not is_recordable(request, list_unrecorded_namespaces(self._settings.namespace)):
+            return None
+        snapshot = self._state.snapshot()
+        who = snapshot.identify(request.user)
+        agents = who.identities if isinstance(who, Agent) else ()
+        if any(snapshot.identities[name].in_force for name in agents):
+            return None  # recorder.py records it, unless it is denied.
+        with_secrets = self._settings.history_secrets
+        draft = draft_entry(request, snapshot, self._clock.now(), with_secrets=with_secrets)
+        if draft is None:
+            return None
+        entry = draft.entry._replace(always=True)
+        # Kubernetes deletes a token with its ServiceAccount, although that is not its owner.
+        if account := get_token_account_uid(entry.place, request.old_object or {}):
+            entry = entry._replace(owners=(*entry.owners, account))
+        return draft._replace(entry=entry, labels={**draft.labels, LABEL_HISTORY: ALWAYS})
+
+    async def _write(self, draft: Draft) -> None:
+        async with self._slots:
+            await self._writer.write(draft)
+
+    def _report_loss(self, request: Request, why: str) -> None:
+        target = f"{request.kind} {request.namespace}/{request.target_name}"
+        _log.error("not kept: DELETE of %a by %a: %s", target, request.user.username, why)
+        self._changes_counter.labels("false").inc()

@@ -1,0 +1,49 @@
+"""Says in which namespaces every deletion is recorded.
+
+One webhook entry serves all environments, and a label selector cannot express "or". So the entry
+selects namespaces by name.
+"""
+
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from countersign.api.history import get_history_namespace
+from countersign.decision.snapshot import EnvironmentIndex, Snapshot
+
+# One commit may prune a namespace together with its environment, in either order.
+_GRACE: Final = timedelta(seconds=10)
+
+
+class RecordedNamespaces(NamedTuple):
+    names: frozenset[str]
+    is_inverted: bool = False
+    """Whether it means all namespaces except `names`."""
+
+
+def list_unrecorded_namespaces(own_namespace: str) -> frozenset[str]:
+    return frozenset({"kube-system", own_namespace, get_history_namespace(own_namespace)})
+
+
+class AlwaysScope:
+    """A namespace that is being deleted stays in scope, even if its environment is gone."""
+
+    def __init__(self) -> None:
+        self._until: dict[str, datetime] = {}
+
+    def update(self, snapshot: Snapshot, own_namespace: str, now: datetime) -> RecordedNamespaces:
+        recording = [each for each in snapshot.environments.values() if each.records_every_deletion]
+        if not recording and not self._until:
+            return RecordedNamespaces(frozenset())
+        index = EnvironmentIndex(recording)
+        for name, namespace in snapshot.namespaces.items():
+            is_ending = namespace.meta.deleting and name in self._until
+            if is_ending or index.find_for_namespace(name, namespace.labels):
+                self._until[name] = now + _GRACE
+        self._until = {name: until for name, until in self._until.items() if now < until}
+        names = frozenset(self._until)
+        never = list_unrecorded_namespaces(own_namespace)
+        for environment in recording:
+            if environment.selector.is_empty:  # A new namespace then needs no update.
+                excluded = frozenset(environment.exclude) - names
+                return RecordedNamespaces(excluded | never, is_inverted=True)
+        return RecordedNamespaces(names - never)

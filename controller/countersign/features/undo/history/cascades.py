@@ -1,0 +1,78 @@
+"""Works out from the headers of entries which deletion caused which.
+
+The webhook's replicas see the parts of one cascade separately, so no entry names its cause. The
+operator derives it to evict fairly, and `undo` to restore an object with all that went with it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from datetime import timedelta
+from typing import Final
+
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
+
+_CLOCK_SKEW: Final = timedelta(seconds=2)
+# An owner's finalizers delay the deletion of its dependents.
+_LONGEST_CASCADE: Final = timedelta(hours=1)
+_LONGEST_REQUEST: Final = timedelta(minutes=1)
+
+
+def drop_second_copies(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    """Leaves out what `recordDeletions: Always` has recorded although the history has it anyway."""
+    ordinary = {
+        (each.uid, each.username): each
+        for each in sorted(entries, key=lambda each: each.at)
+        if each.operation == DELETE and not each.always
+    }
+
+    def is_second_copy(entry: HistoryEntry) -> bool:
+        first = ordinary.get((entry.uid, entry.username))
+        if first is None or not entry.always:
+            return False
+        return first.based_on == entry.based_on or abs(first.at - entry.at) < _LONGEST_REQUEST
+
+    return [each for each in entries if not is_second_copy(each)]
+
+
+class Cascades:
+    """`deletions` has each object's last attempt by UID, since the earlier ones must have failed."""
+
+    def __init__(self, entries: Iterable[HistoryEntry]) -> None:
+        oldest_first = sorted(entries, key=lambda each: each.at)
+        self.deletions = {
+            each.uid: each for each in oldest_first if each.operation == DELETE and each.uid
+        }
+        self._effects: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+        self.roots: list[HistoryEntry] = []
+        """The deletions that no other one caused."""
+        for entry in self.deletions.values():
+            if cause := self._find_cause(entry):
+                self._effects[cause.uid].append(entry)
+            else:
+                self.roots.append(entry)
+
+    def _find_cause(self, entry: HistoryEntry) -> HistoryEntry | None:
+        is_by_kubernetes = not entry.author
+        earliest = -_CLOCK_SKEW if is_by_kubernetes else timedelta()
+        for uid in (*entry.owners, entry.namespace_uid):
+            cause = self.deletions.get(uid)
+            if cause is None or entry.at - cause.at <= earliest:
+                continue
+            may_take_days = is_by_kubernetes and uid == entry.namespace_uid
+            if may_take_days or entry.at - cause.at <= _LONGEST_CASCADE:
+                return cause
+        return None
+
+    def has_effects(self, entry: HistoryEntry) -> bool:
+        return entry.uid in self._effects
+
+    def expand(self, causes: Iterable[HistoryEntry]) -> list[HistoryEntry]:
+        """These deletions, and all that they caused. A cause comes before its effects."""
+        found = {each.uid: each for each in causes}
+        pending = list(found)
+        while pending:
+            for effect in self._effects.get(pending.pop(), ()):
+                if effect.uid not in found:  # Objects can own each other.
+                    found[effect.uid] = effect
+                    pending.append(effect.uid)
+        return list(found.values())

@@ -1,0 +1,225 @@
+"""`recordDeletions: Always`: what the webhook records, and what the operator evicts."""
+
+import asyncio
+from dataclasses import replace
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+from prometheus_client import CollectorRegistry
+
+from countersign.api.types import Cluster, GroupResource, Meta, Namespace, RecordDeletions, Selector
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history import always
+from countersign.features.undo.history.always_scope import AlwaysScope, RecordedNamespaces
+from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import (
+    HistoryEntry,
+    ObjectLocation,
+    parse_history_entry,
+)
+from countersign.features.undo.history.entry_writer import (
+    HistoryEntryWriter,
+    create_changes_counter,
+)
+from countersign.features.undo.history.eviction import select_always_recorded_to_evict
+from countersign.features.undo.history.webhook_configuration import build_always_webhook
+from countersign.kube.api import ApiError
+from countersign.kube.document import parse_json
+from tests.features.undo.history._recorded import (
+    COLLECTOR,
+    STORE,
+    HistoryHarness,
+    build_write,
+    prune,
+)
+from tests.policies._hardened import DEFAULT, SITE, build_request
+from tests.support.admission import list_called_webhooks
+from tests.support.objects import HOUR, KIRO, MINUTE, NOW, build_user_info
+from tests.support.world import build_api_path
+
+MIB = 2**20
+
+
+def build_deletion(name="key", by="argo", metadata=None, **changes):
+    old = {"metadata": {"name": name, "uid": name, **(metadata or {})}, "data": {"a": "MQ=="}}
+    request = build_write(GroupResource("", "secrets"), "DELETE", old, None)
+    request = replace(request, namespace="payments", name="", user=build_user_info(by))
+    return replace(request, **changes)
+
+
+def record(kept, *requests):
+    """Sends the requests at once, and returns how many were counted as not recorded."""
+    context = kept.replica.services.context
+    registry = CollectorRegistry()
+    counter = create_changes_counter(registry)
+    writer = HistoryEntryWriter(kept.api, counter, None, store=STORE)
+    recorder = always.AlwaysRecorder(
+        context.dependencies.state, context.dependencies.clock, context.settings, writer, counter
+    )
+
+    async def send():
+        await asyncio.gather(*map(recorder.record, requests))
+        await recorder.drain()
+
+    asyncio.run(send())
+    return registry.get_sample_value("countersign_history_changes_total", {"kept": "false"})
+
+
+def list_entries(kept):
+    stored = kept.world.list_objects("configmaps", namespace=STORE)
+    return list(filter(None, map(parse_history_entry, stored)))
+
+
+@pytest.mark.parametrize("by", ["alice@example.com", COLLECTOR])
+def test_deletion_is_stored_under_a_label_that_earlier_versions_skip(kept, by):
+    record(kept, build_deletion(by=by))
+    [entry] = list_entries(kept)
+    assert (entry.username, entry.place.name, entry.sealed) == (by, "key", True)
+    for plural in ("configmaps", "secrets"):
+        [stored] = kept.world.list_objects(plural, namespace=STORE)
+        assert stored["metadata"]["labels"]["kube-countersign.dev/history"] == "always"
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"dry_run": True},
+        {"by": KIRO},
+        {"namespace": "kube-system"},
+        {"namespace": STORE},
+        {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}},
+        {"resource": "configmaps", "name": "kube-root-ca.crt"},
+    ],
+    ids=str,
+)
+def test_deletion_is_left_out(kept, changes):
+    assert record(kept, build_deletion(**changes)) == 0
+    assert list_entries(kept) == []
+
+
+def test_contents_of_secrets_can_be_left_out():
+    kept = HistoryHarness(history_secrets=False)
+    record(kept, build_deletion())
+    assert [(each.size, bool(each.lost)) for each in list_entries(kept)] == [(0, True)]
+    assert not kept.world.list_objects("secrets", namespace=STORE)
+
+
+def test_failures_are_counted_and_never_raised(kept):
+    kept.api.failing["POST", build_api_path("configmaps", namespace=STORE)] = ApiError(403, "quota")
+    malformed = build_deletion(group="batch", resource="jobs", metadata={"ownerReferences": [1]})
+    assert record(kept, build_deletion(), malformed) == 2
+
+
+def test_queue_is_bounded(kept, monkeypatch):
+    monkeypatch.setattr(always, "_MAX_QUEUED_BYTES", 100_000)
+    assert record(kept, *(build_deletion(f"key-{number}") for number in range(20))) == 8
+    assert len(list_entries(kept)) == 12
+
+
+def test_flood_evicts_only_the_entries_of_its_user_and_the_rest_expires(kept):
+    kept.create(by=KIRO)
+    kept.delete()
+    record(kept, build_deletion(by="alice"))
+    record(kept, *(build_deletion(f"junk-{number}") for number in range(120)))
+    prune(kept)
+    users = [each.username for each in list_entries(kept)]
+    assert (users.count(KIRO), users.count("alice")) == (2, 1)
+    assert 0 < users.count("argo") < 100
+    reach = parse_json(kept.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
+    assert {pool: list(times) for pool, times in reach.items()} == {"always": ["payments/argo"]}
+    prune(kept, timedelta(days=8))
+    assert list_entries(kept) == []
+    assert not kept.world.list_objects("secrets", namespace=STORE)
+
+
+def build_entry(name, by=COLLECTOR, second=0, **header):
+    place = ObjectLocation("", "v1", "configmaps", "shop", name)
+    at = NOW + timedelta(seconds=second)
+    entry = HistoryEntry(name, at, at + HOUR, "DELETE", place, name, username=by, always=True)
+    return entry._replace(**header)
+
+
+@pytest.mark.parametrize("link", [{"owners": ("root",)}, {"namespace_uid": "root"}], ids=str)
+@pytest.mark.parametrize("is_by_agent", [False, True])
+def test_cascade_is_charged_to_whoever_began_it(link, is_by_agent):
+    entries = [
+        build_entry("modest", "alice"),
+        build_entry("key", second=1, owners=("modest",), size=100_000),
+        build_entry("root", "flooder", 2, always=not is_by_agent),
+        build_entry("small", second=3, size=80_000, **link),
+        build_entry("large", second=4, size=90_000, **link),
+    ]
+    evicted = select_always_recorded_to_evict(entries, MIB)
+    assert [(each.name, root.name) for each, root in evicted] == [("large", "root")]
+
+
+@pytest.mark.parametrize(
+    ("by", "second", "link", "is_effect"),
+    [
+        (COLLECTOR, -1, {"owners": ("root",)}, True),
+        ("alice", -1, {"owners": ("root",)}, False),
+        ("operator", 1, {"owners": ("root",)}, True),
+        (COLLECTOR, 7200, {"owners": ("root",)}, False),
+        (COLLECTOR, 7200, {"namespace_uid": "root"}, True),
+        (COLLECTOR, -60, {"namespace_uid": "root"}, False),
+    ],
+)
+def test_effect_follows_its_cause(by, second, link, is_effect):
+    root = build_entry("root", "argo")
+    other = build_entry("other", by, second, **link)
+    assert (other in Cascades([root, other]).expand([root])) == is_effect
+
+
+def test_objects_that_own_each_other_are_expanded_and_evicted():
+    entries = [build_entry(name, owners=(owner,), size=MIB) for name, owner in ("ab", "ba")]
+    assert Cascades(entries).expand(entries[:1]) == entries
+    assert len(list(select_always_recorded_to_evict(entries, MIB))) == 2
+
+
+def test_entry_takes_no_space_from_an_approved_deletion():
+    scope = ApprovedDeletionScope(frozenset({"root"}), KIRO, NOW, NOW + HOUR, unused=False)
+    entry = build_entry("key", namespace_uid="root")
+    assert scope.includes_history_entry(entry._replace(always=False))
+    assert not scope.includes_history_entry(entry)
+
+
+def build_snapshot(*, deleting="", **spec):
+    environment = replace(DEFAULT, **{"record_deletions": RecordDeletions.ALWAYS, **spec})
+    tiers = {"shop": "a", "bank": "a", "kube-system": "a", "countersign": "a", "other": "b"}
+    namespaces = {
+        name: Namespace(Meta(name, deleting=name == deleting), {"tier": tier}, {}, "")
+        for name, tier in tiers.items()
+    }
+    return Snapshot(Cluster("test", "uid"), environments={"a": environment}, namespaces=namespaces)
+
+
+def test_namespace_that_is_being_deleted_outlasts_its_environment():
+    scope = AlwaysScope()
+    selected = build_snapshot(selector=Selector({"tier": "a"}))
+    assert scope.update(selected, "countersign", NOW) == ({"shop", "bank"}, False)
+    off = build_snapshot(record_deletions=RecordDeletions.ON_APPROVAL, deleting="shop")
+    assert scope.update(off, "countersign", NOW + MINUTE) == ({"shop"}, False)
+    assert not AlwaysScope().update(off, "countersign", NOW).names
+
+
+def test_environment_without_a_selector_covers_future_namespaces():
+    found = AlwaysScope().update(build_snapshot(exclude=("other",)), "countersign", NOW)
+    assert found == ({"other", "kube-system", "countersign", STORE}, True)
+
+
+def test_webhook_entry_gets_only_deletions_of_lasting_objects_in_its_namespaces():
+    entry = build_always_webhook(SITE, ["apps"], RecordedNamespaces(frozenset({"shop"})), "/")
+    assert (entry["failurePolicy"], entry["timeoutSeconds"]) == ("Ignore", 1)
+    labels = {"kubernetes.io/metadata.name": "shop"}
+    owned = {"metadata": {"labels": labels, "ownerReferences": [{"controller": True}]}}
+
+    def list_called(resource, operation="DELETE", **more):
+        request = build_request(operation, resource, None, owned, user=COLLECTOR, **more)
+        return list_called_webhooks(SimpleNamespace(body={"webhooks": [entry]}), request)
+
+    assert list_called("secrets") == list_called("deployments", group="apps") == ["always"]
+    assert list_called("namespaces") == ["always"]
+    assert list_called("secrets", "UPDATE") == list_called("secrets", place="other") == []
+    assert list_called("pods") == list_called("replicasets", group="apps") == []
