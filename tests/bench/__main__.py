@@ -2,7 +2,7 @@
 something new is in force, what everybody else pays.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
-`tamper`, `history`, `volumes` and `stored-log`. It fails only on a wrong answer, or on a ratio to a baseline from
+`tamper`, `history`, `volumes`, `deletions` and `stored-log`. It fails only on a wrong answer, or on a ratio to a baseline from
 the same run. Copy the figures into the tables of docs/reference/performance.md.
 
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
@@ -24,6 +24,7 @@ from tempfile import TemporaryDirectory
 
 from tests.bench import (
     bystanders,
+    deletions,
     history,
     in_force,
     large,
@@ -39,7 +40,7 @@ from tests.bench.world import ENVIRONMENTS, IDENTITIES
 from tests.controlplane.errors import HarnessError
 
 ROUNDS, REVIEWS = 9, 200
-_BY_NAME = ("large-cluster", "tamper", "history", "volumes", "stored-log")  # they take long
+_BY_NAME = ("large-cluster", "tamper", "history", "volumes", "deletions", "stored-log")  # slow
 
 
 def benchmark_decisions() -> int:
@@ -98,6 +99,7 @@ def main(names: Sequence[str]) -> int:
         "tamper": tamper.main,
         "history": history.main,
         "volumes": volumes.main,
+        "deletions": deletions.main,
         "stored-log": stored_log.main,
     }
     if unknown := [name for name in names if name not in known]:

@@ -421,19 +421,22 @@ class RunningCluster:
             return self._backend
         raise HarnessError(f"{what} needs a process of the local cluster: CLUSTER=local")
 
-    @contextlib.contextmanager
-    def operator_paused(self) -> Iterator[None]:
+    def operator_paused(self) -> contextlib.AbstractContextManager[None]:
         """After eight seconds, the operator may have lost its Lease, and then restarts."""
-        self._require_local_backend("pausing the operator")
-        record = self.paths.run / "operator"
-        operator = processes.read_pid_file(record)
-        if operator is None or not processes.is_alive(record):
-            raise HarnessError("no operator runs, so none can be paused")
-        os.kill(operator.pid, signal.SIGSTOP)
+        return self.paused("operator")
+
+    @contextlib.contextmanager
+    def paused(self, name: str) -> Iterator[None]:
+        self._require_local_backend(f"pausing the {name}")
+        record = self.paths.run / name
+        process = processes.read_pid_file(record)
+        if process is None or not processes.is_alive(record):
+            raise HarnessError(f"no {name} runs, so none can be paused")
+        os.kill(process.pid, signal.SIGSTOP)
         try:
             yield
         finally:
-            os.kill(operator.pid, signal.SIGCONT)
+            os.kill(process.pid, signal.SIGCONT)
 
     def revive_operator(self) -> None:
         """Waits until the operator renews its Lease again, and starts it if it has exited."""

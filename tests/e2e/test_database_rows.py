@@ -12,6 +12,7 @@ import pytest
 from tests.controlplane import docker, waiting
 from tests.controlplane.objects import unique_name
 from tests.demo.person import ShellUser
+from tests.e2e._recording import wait_until_recording
 
 pytestmark = pytest.mark.kind_only(reason="runs PostgreSQL in a pod")
 NIGHTLY = pytest.mark.nightly(reason="starts PostgreSQL at least twice")
@@ -225,4 +226,18 @@ def test_rows_replace_a_newer_database_from_a_disk_that_is_always_retained(alway
     database.wait_until_restorable()
     replace_newer_database(database)
     database.set_password_from_secret()
+    assert database.count_rows() == ROWS
+
+
+@NIGHTLY
+def test_old_password_reads_the_old_rows_after_a_persons_helm_uninstall(always_retained):
+    database = always_retained
+    name = database.namespace
+    database.run(f"kubectl countersign protect {name} --record-deletions Always --yes")
+    wait_until_recording(database.cluster, name)
+    database.run(f"helm uninstall db -n {name}")
+    assert database.undo(f"-n {name} --by alice@example.com --since 1h") == 0
+    assert database.count_rows() == ROWS
+    assert "STATUS: deployed" in database.run(f"helm status db -n {name}")
+    database.run(f"helm upgrade db {CHART} -n {name} --reuse-values")
     assert database.count_rows() == ROWS

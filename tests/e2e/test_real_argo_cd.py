@@ -31,6 +31,7 @@ from tests.e2e._argo_cd import (
     get_state,
     get_url,
 )
+from tests.e2e._recording import wait_until_recording
 
 pytestmark = [
     pytest.mark.local_only(reason="Argo CD runs as local processes"),
@@ -484,3 +485,41 @@ def test_disk_that_is_always_retained_survives_what_countersign_does_not_see(
             assert "Nothing else returns" in plugin("alice", f"undo {shop.name} --yes")
         for shop in shops:
             check_stays_restored(argo, shop.name, shop.name, shop.disk)
+
+
+@pytest.mark.nightly(reason="waits for a prune, and for two syncs")
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_pruned_namespace_returns_with_its_generated_secret(argo, cluster, plugin, is_recreated):
+    with cluster.protected() as environment:
+        always = {"spec": {"retainVolumes": "Always", "recordDeletions": "Always"}}
+        cluster.api.patch(path("protectedenvironments", environment), always)
+        shop = deploy_shop(argo, labels={build_environment_label(environment): "yes"})
+        secrets = path("secrets", namespace=shop.name)
+        cluster.api.create(secrets, manifest("Secret", "key", data={"key": "b2xk"}))
+        wait_for_volume(argo, shop, "Bound")
+        wait_until_recording(cluster, shop.name)
+
+        names = [f"shop/{name}.json" for name in ("namespace", "data", "checkout")]
+        files = {each: json.loads((shop.repository.folder / each).read_text()) for each in names}
+        shop.repository.commit(dict.fromkeys(files))
+        argo.refresh(shop.name)
+        wait_until_gone(argo, shop.namespace_url, shop.name)
+        argo.wait_until_synced(shop.name)
+        assert "argocd-application-controller" in plugin("alice", "undo")
+
+        if not is_recreated:
+            cluster.api.patch(shop.url, {"spec": {"syncPolicy": None}})
+        shop.repository.commit(files)
+        argo.refresh(shop.name)
+        flags = ""
+        if is_recreated:
+            newer = Shop(shop.name, shop.repository, create_disk(argo, shop.name))
+            wait_for_volume(argo, newer, "Bound")
+            cluster.api.create(secrets, manifest("Secret", "key", data={"key": "bmV3"}))
+            flags = "--replace"
+        assert ", 0 not undone." in plugin("alice", f"undo {shop.name} --yes {flags}")
+        check_stays_restored(argo, shop.name, shop.name, shop.disk)
+        argo.wait_until_synced(shop.name)
+        assert cluster.api.get(f"{secrets}/key")["data"] == {"key": "b2xk"}
+        if is_recreated:
+            wait_for_volume(argo, newer, "Released")

@@ -1,0 +1,38 @@
+"""Helpers for environments with `recordDeletions: Always`."""
+
+from contextlib import contextmanager
+
+from tests.controlplane import waiting
+from tests.controlplane.api import path
+from tests.controlplane.sentinel import wait_for_admission_reload
+
+
+def find_webhook_entry(cluster):
+    configuration = cluster.api.get(path("validatingwebhookconfigurations", "countersign-history"))
+    entries = (each for each in configuration["webhooks"] if each["name"].startswith("always."))
+    return next(entries, None)
+
+
+def wait_until_recording(cluster, namespace):
+    def is_selected():
+        entry = find_webhook_entry(cluster)
+        if entry is None:
+            return False
+        [term] = entry["namespaceSelector"]["matchExpressions"]
+        return (namespace in term["values"]) == (term["operator"] == "In")
+
+    waiting.until(is_selected, f"deletions in {namespace} were to be recorded")
+    wait_for_admission_reload(cluster.api)
+
+
+@contextmanager
+def webhook_dead(cluster):
+    cluster.stop_webhook()
+    try:
+        yield
+    finally:
+        cluster.start_webhook()
+
+
+def webhook_frozen(cluster):
+    return cluster.paused("webhook")
