@@ -121,7 +121,7 @@ def show_changes(
 ) -> None:
     """Raises CountersignError."""
     store = HistoryStore(cluster)
-    entries = store.select_entries(history_filter)
+    entries = store.select_entries(history_filter, include_always=bool(history_filter.names))
     if not (history_filter.names or history_filter.namespace):
         entries = [each for each in entries if each.author]
     changes = store.load_all_changes_of_same_objects(entries)

@@ -51,12 +51,14 @@ def undo_changes(
     # 2.
     selection = select(context, history_filter)
     _warn(terminal, read_history_write_error(cluster), history.describe_invalid_entries())
-    if not (selection.changes or selection.records):
+    if not (selection.changes or selection.records or selection.evicted):
         terminal.print_line(history.suggest_matching_filters())
         return 0
+    if selection.has_always_recorded:  # Selecting may have waited for the records of volumes.
+        context = context._replace(records=list_deletion_records(cluster))
     # 3.
     plan = build_plan(context, selection)
-    gaps = find_gaps(selection, plan.steps, records)
+    gaps = find_gaps(selection, plan.steps, context.records)
     check_permission(context, plan.records)
     print_plan(context, selection, plan, gaps)
     journal = UndoJournal(cluster, history)

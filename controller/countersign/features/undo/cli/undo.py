@@ -18,6 +18,7 @@ _EXAMPLES: Final = """\
   {program} undo                         list the deletions and disks that can still be restored
   {program} undo payments                restore a deleted namespace with its volumes and objects
   {program} undo payments/data           restore one PVC or other object
+  {program} undo -n shop --by USER --since 1h   restore a prune, with recordDeletions: Always
 
 If undo is interrupted, run the same command again to continue."""
 

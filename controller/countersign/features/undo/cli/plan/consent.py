@@ -12,8 +12,10 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.history import LABEL_RUN
 from countersign.features.undo.cli.read.live import read_live_objects
 from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.history.entry import CREATE
 from countersign.kube.document import JsonObject, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
@@ -60,6 +62,8 @@ def _confirm_recreated_namespaces(context: Context, plan: Plan) -> Plan:
     if context.options.into_existing or context.options.replace:
         return plan
     begun = {uid for each in context.records for uid in each.restoring_into}
+    created = (each for each in context.history.listed_entries if each.operation == CREATE)
+    begun |= {each.uid for each in created if context.history.get_entry_label(each, LABEL_RUN)}
     declined = set()
     for place, namespace in read_live_objects(context.cluster, plan.namespaces).items():
         if not namespace or get_uid(namespace) in begun:
@@ -74,7 +78,9 @@ def _confirm_recreated_namespaces(context: Context, plan: Plan) -> Plan:
         except CountersignError:
             if any(place.name in each.namespaces for each in plan.records):
                 raise
-            declined |= older
+            # Finishing the namespace would record it as one that `undo` has created.
+            finished = {each.place for each in plan.steps if each.action is UndoAction.FINISH}
+            declined |= older | (finished & {place})
     why = Cause.NAMESPACE_RECREATED.of()
     steps = [each.skip(why) if each.place in declined else each for each in plan.steps]
     return plan._replace(steps=steps)

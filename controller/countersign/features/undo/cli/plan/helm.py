@@ -8,12 +8,19 @@ import base64
 import re
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from copy import deepcopy
 from datetime import datetime
 from typing import Final
 
 from countersign.features.undo.cli.plan.reasons import Cause, Reason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.entry import (
+    CREATE,
+    UPDATE,
+    HistoryEntry,
+    ObjectLocation,
+    compress_body,
+)
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
 from countersign.kube.document import (
@@ -46,18 +53,60 @@ def parse_record_name(place: ObjectLocation) -> tuple[str, int]:
 
 def is_release_record(place: ObjectLocation, document: JsonObject) -> bool:
     """Whether the Secret or ConfigMap holds the revision that its name says."""
+    release = _unpack_release(place, document)
+    return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
+
+
+def _unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
+    """Empty if the object holds none."""
     is_secret = place.resource == "secrets"
     if is_secret and get_string(document, "type") != _SECRET_TYPE:
-        return False
+        return {}
     try:
         packed = base64.b64decode(get_string(document, "data", "release"))
         if is_secret:
             packed = base64.b64decode(packed)
         unpacked = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(packed, _MAX_RELEASE_BYTES)
-        release = get_mapping(parse_json(unpacked))
+        return get_mapping(parse_json(unpacked))
     except (ValueError, zlib.error):
-        return False
-    return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
+        return {}
+
+
+def rewind_uninstalled_records(changes: Sequence[RecordedChange]) -> list[RecordedChange]:
+    """Reverts the update with which Helm marks a release as `uninstalling` before it deletes it.
+
+    `recordDeletions: Always` records no updates, so the old status is inferred: an earlier revision
+    stays `deployed` only if the last one has failed.
+    """
+    statuses = {
+        index: get_string(each.body, "object", "metadata", "labels", "status")
+        for index, each in enumerate(changes)
+        if each.entry.always and each.selected and parse_record_name(each.entry.place)[1]
+    }
+    releases = {index: parse_record_name(changes[index].entry.place)[0] for index in statuses}
+    failed = {releases[index] for index, status in statuses.items() if status == "deployed"}
+    rewound = list(changes)
+    for index, status in statuses.items():
+        if status == "uninstalling":
+            old_status = "failed" if releases[index] in failed else "deployed"
+            rewound[index] = _set_status(changes[index], old_status)
+    return rewound
+
+
+def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
+    place = deletion.entry.place
+    record = deepcopy(deletion.body["object"])
+    release = _unpack_release(place, record)
+    if not release:
+        return deletion
+    info = {**get_mapping(release, "info"), "status": status, "description": "Restored by undo"}
+    info.pop("deleted", None)
+    packed = base64.b64encode(compress_body({**release, "info": info}))
+    if place.resource == "secrets":
+        packed = base64.b64encode(packed)
+    record["data"]["release"] = packed.decode()
+    record["metadata"]["labels"]["status"] = status
+    return deletion._replace(body={"object": record})
 
 
 def identify_release(step: UndoStep) -> UndoStep:

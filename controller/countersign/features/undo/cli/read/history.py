@@ -13,7 +13,9 @@ from countersign.cli.arguments import parse_since_argument
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.read.live import get_object_or_empty, list_all_pages
+from countersign.features.undo.history.cascades import drop_second_copies
 from countersign.features.undo.history.entry import (
+    ALWAYS,
     BODY_KEY,
     CONNECT,
     FORMAT,
@@ -69,6 +71,7 @@ _KIND_SHORT_NAMES: Final = {
 ADMINISTRATOR_HINT: Final = ", but a cluster administrator can"
 """Follows "you may not read …" in messages for people. `-o json` leaves it out."""
 _MAX_NAMES_PER_SELECTOR: Final = 200  # The maximum number of names in one label selector
+_NAMESPACE_OR_NONE: Final = "([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?"
 _MAX_LISTED: Final = 5
 
 
@@ -143,7 +146,7 @@ def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _parse_namespace_argument(value: str) -> str:
-    if not re.fullmatch(r"([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?", value.lower()):
+    if not re.fullmatch(_NAMESPACE_OR_NONE, value.lower()):
         raise argparse.ArgumentTypeError(
             f"{value!a} is not a valid namespace name: give one name, such as shop"
         )
@@ -231,18 +234,7 @@ class HistoryStore:
         objects = {each.place.display_name for each in history_entries if each.operation != CONNECT}
         changes = (each for each in self._listed if each.operation != CONNECT)
         related = [each for each in changes if each.place.display_name in objects]
-        undone: dict[str, list[str]] = {}
-        finished_markers = list_all_pages(
-            self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true"
-        )
-        for mark in finished_markers if history_entries else ():
-            marked = get_mapping(
-                decompress_body(get_string(mark, "binaryData", BODY_KEY)), "undone"
-            )
-            for name in marked:
-                left = list(get_list(marked, name))
-                earlier = undone.setdefault(name, left)
-                undone[name] = [each for each in left if each in earlier]
+        undone = self.read_undone() if history_entries else {}
         return [
             each._replace(
                 selected=each.entry.name in names,
@@ -251,6 +243,36 @@ class HistoryStore:
             )
             for each in self.load_entry_bodies(related)
         ]
+
+    def read_undone(self) -> dict[str, list[str]]:
+        """The names of the entries that are undone, each with its fields that were left."""
+        undone: dict[str, list[str]] = {}
+        finished_markers = list_all_pages(
+            self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true"
+        )
+        for mark in finished_markers:
+            marked = get_mapping(
+                decompress_body(get_string(mark, "binaryData", BODY_KEY)), "undone"
+            )
+            for name in marked:
+                left = list(get_list(marked, name))
+                earlier = undone.setdefault(name, left)
+                undone[name] = [each for each in left if each in earlier]
+        return undone
+
+    def has_always_recorded(self, namespace: str = "") -> bool:
+        """Whether `recordDeletions: Always` has recorded anything there that the user may read."""
+        if not self.namespace or not re.fullmatch(_NAMESPACE_OR_NONE, namespace):
+            return False
+        selector = f"{LABEL_HISTORY}={ALWAYS}"
+        if namespace:
+            selector += f",{LABEL_NAMESPACE}={namespace}"
+        try:
+            return any(list_all_pages(self._cluster, f"{self.root}/configmaps", selector))
+        except KubectlError as error:
+            if error.is_forbidden:
+                return False
+            raise
 
     def suggest_matching_filters(self) -> str:
         counted = Counter(
@@ -266,9 +288,19 @@ class HistoryStore:
         )
 
     def list_entries(
-        self, history_filter: HistoryFilter, *, include_copies: bool = False
+        self,
+        history_filter: HistoryFilter,
+        *,
+        include_copies: bool = False,
+        include_always: bool = False,
     ) -> list[HistoryEntry]:
+        """`include_always` adds the deletions that only `recordDeletions: Always` has recorded.
+
+        `include_copies` adds everything that is stored, also if it is stored twice.
+        """
         selector = [f"{LABEL_HISTORY}={FORMAT}"]
+        if include_always or include_copies:
+            selector = [f"{LABEL_HISTORY} in ({FORMAT},{ALWAYS})"]
         selector += (
             [f"{LABEL_NAMESPACE}={history_filter.namespace}"] if history_filter.namespace else []
         )
@@ -290,7 +322,7 @@ class HistoryStore:
                 found.append(entry)
                 self._bodies[entry.name] = get_string(document, "binaryData", BODY_KEY)
                 self._metadata[entry.name] = get_mapping(document, "metadata")
-            elif get_string(document, "metadata", "labels", LABEL_HISTORY) == FORMAT:
+            elif get_string(document, "metadata", "labels", LABEL_HISTORY) in (FORMAT, ALWAYS):
                 self._invalid.add(get_name(document))
         # Where people need approval too, the webhook records the writes of the `undo` command a
         # second time. Drop those duplicate history entries.
@@ -301,7 +333,7 @@ class HistoryStore:
         }
         self._listed = [
             each
-            for each in found
+            for each in drop_second_copies(found)
             if self.get_entry_label(each, LABEL_RUN)
             or _build_admission_request_key(each) not in saved
         ]
@@ -317,14 +349,20 @@ class HistoryStore:
         ]
 
     def select_entries(
-        self, history_filter: HistoryFilter, *, include_copies: bool = False
+        self,
+        history_filter: HistoryFilter,
+        *,
+        include_copies: bool = False,
+        include_always: bool = False,
     ) -> list[HistoryEntry]:
         """Returns the same entries as `list_entries`, for a filter that the user gave.
 
         Raises UnknownNameError for a name that matches nothing, and CountersignError if the cluster
         has no history.
         """
-        found = self.list_entries(history_filter, include_copies=include_copies)
+        found = self.list_entries(
+            history_filter, include_copies=include_copies, include_always=include_always
+        )
         for name in history_filter.names:
             if not any(
                 history_filter.matches_name(name, each)

@@ -16,6 +16,7 @@ from countersign.features.undo.cli.read.records import (
     RecordKind,
     list_deletion_records,
 )
+from countersign.features.undo.cli.report.recorded import print_recorded_deletions
 from countersign.features.undo.cli.select.deletions import select_executed
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import JsonObject
@@ -44,6 +45,8 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
         if not each.is_discarded and (not each.is_undone or each.has_released_volume(volumes))
     ]
     program = get_program_name()
+    if print_recorded_deletions(cluster, terminal, stored, now) and not rows:
+        return
     if not rows:
         terminal.print_line(
             f"There is no approved deletion to restore. To list the changes that agents made without approval, run: {program} changes"

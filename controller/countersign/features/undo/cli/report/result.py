@@ -52,6 +52,12 @@ def print_result(terminal: Terminal, selection: Selection, result: Result) -> No
 def _describe_gaps(gaps: Gaps) -> Iterator[str]:
     for message in gaps.objects:
         yield f"Missing from the history, so restore it from your own manifests or backups: {message}"
+    for user in gaps.evicted:
+        yield f"The history was full, and has evicted copies of what {user} deleted. Objects may be missing, so compare the result with your own manifests or backups."
+    for name in gaps.partial_namespaces:
+        yield f"The history has only a part of what was in namespace {name}. Apply the rest from your own manifests or backups. `{get_program_name()} undo` lists any further disks."
+    for secret in gaps.tokens:
+        yield f"The old token in Secret {secret} no longer works. Kubernetes writes a new one into the restored Secret: give that to whatever logged in with the old one."
     for data in gaps.data:
         yield f"The data is gone: this undo does not restore {data}. Restore it from your own backups. If the environment retains volumes always, `{get_program_name()} undo` lists their disks."
     for part in gaps.metadata:
@@ -61,6 +67,8 @@ def _describe_gaps(gaps: Gaps) -> Iterator[str]:
 
 
 def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:
+    if selection.has_always_recorded:
+        yield "This undo covers only what was recorded. Pods are not recorded, and nothing is while Countersign's webhook is down."
     if result.restarts:
         yield "Running pods may not have the values of the restored ConfigMaps and Secrets. To restart them, run:"
     for each in result.restarts:

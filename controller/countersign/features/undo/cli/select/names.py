@@ -9,6 +9,7 @@ from countersign.features.undo.cli.select.advice import (
 from countersign.features.undo.cli.select.changes import select_changes
 from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_deletion
 from countersign.features.undo.cli.select.disks import select_disks
+from countersign.features.undo.cli.select.recorded import add_recorded, select_recorded_by_name
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.kube.errors import CountersignError
 
@@ -16,7 +17,13 @@ from countersign.kube.errors import CountersignError
 def select(context: Context, history_filter: HistoryFilter) -> Selection:
     """Raises CountersignError."""
     if len(history_filter.names) != 1 or history_filter.by or history_filter.since:
-        return select_changes(context, history_filter)
+        return add_recorded(context, history_filter, select_changes(context, history_filter))
+    if recorded := select_recorded_by_name(context, history_filter):
+        return recorded
+    return add_recorded(context, history_filter, _select_by_name(context, history_filter))
+
+
+def _select_by_name(context: Context, history_filter: HistoryFilter) -> Selection:
     name = f"{history_filter.namespace}/{history_filter.names[0]}".lstrip("/")
     records = context.records
     if disks := select_disks(context, name):

@@ -29,3 +29,11 @@ class Selection(NamedTuple):
     """The objects whose deletion Kubernetes does not finish, each with the error."""
     advice: str = ""
     """How to undo what the user may also have meant."""
+    evicted: Sequence[str] = ()
+    """The users of whose selected deletions the history may have evicted a part."""
+    partial_namespaces: Sequence[str] = ()
+    """The deleted namespaces of whose contents the history has missed a part."""
+
+    @property
+    def has_always_recorded(self) -> bool:
+        return any(each.entry.always and each.selected for each in self.changes)

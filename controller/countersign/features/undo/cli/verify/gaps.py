@@ -9,6 +9,7 @@ from countersign.decision.undo_window import UNRETAINABLE_KINDS
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
+from countersign.features.undo.history.kinds import get_token_account_uid
 from countersign.kube.document import JsonObject, get_mapping
 
 
@@ -21,10 +22,16 @@ class Gaps(NamedTuple):
     """What was too large to be saved of a PVC or its namespace."""
     bare_claims: Sequence[str]
     """The PVCs of which an older version saved only the labels. They may have had nothing else."""
+    tokens: Sequence[str]
+    """The Secrets that return with a new ServiceAccount token."""
+    evicted: Sequence[str]
+    partial_namespaces: Sequence[str]
+    """These two come from the Selection."""
 
     @property
     def is_anything_missing(self) -> bool:
-        return bool(self.data or self.objects or self.metadata)
+        unrecorded = self.objects or self.evicted or self.partial_namespaces
+        return bool(unrecorded or self.data or self.metadata or self.tokens)
 
 
 def find_gaps(
@@ -39,7 +46,15 @@ def find_gaps(
         objects=[message for each in selection.records for message in each.lost],
         metadata=[part for each in used for part in each.omitted or ()],
         bare_claims=[each.display_name for each in released if each.omitted is None],
+        tokens=[each.place.namespaced_name for each in steps if _is_dead_token(each)],
+        evicted=selection.evicted,
+        partial_namespaces=selection.partial_namespaces,
     )
+
+
+def _is_dead_token(step: UndoStep) -> bool:
+    is_always = any(each.entry.always for each in step.deletions)
+    return is_always and bool(get_token_account_uid(step.place, step.wanted))
 
 
 def list_lost_data(steps: Sequence[UndoStep]) -> list[str]:

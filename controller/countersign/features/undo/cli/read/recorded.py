@@ -1,0 +1,53 @@
+"""Reads the deletions that `recordDeletions: Always` has recorded. The functions raise KubectlError."""
+
+from collections.abc import Iterable, Sequence
+from datetime import timedelta
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.document import get_uid, is_terminating
+
+LONGEST_PRUNE: Final = timedelta(minutes=5)
+"""A tool deletes one object after another, and may wait for each."""
+
+
+def read_cascades(cluster: KubectlClient, history: HistoryStore, namespace: str = "") -> Cascades:
+    """All deletions, except those that `undo` itself has made or caused."""
+    entries = history.list_entries(HistoryFilter(namespace=namespace), include_always=True)
+    cascades = Cascades(entries)
+    deletions = list(cascades.deletions.values())
+    causes = list(filter(cascades.has_effects, deletions))
+    denied = set(causes).difference(select_executed_entries(cluster, causes))
+    by_undo = cascades.expand(
+        each for each in deletions if history.get_entry_label(each, LABEL_RUN)
+    )
+    ignored = denied.union(by_undo)
+    return Cascades(each for each in deletions if each not in ignored)
+
+
+def select_executed_entries(
+    cluster: KubectlClient, entries: Sequence[HistoryEntry]
+) -> list[HistoryEntry]:
+    """Leaves out the attempts that their objects have survived."""
+    live = try_reading_live_objects(cluster, (each.place for each in entries)).found.values()
+    alive = {get_uid(each) for each in live if each and not is_terminating(each)}
+    return [each for each in entries if each.uid not in alive]
+
+
+def list_deleted_just_before(
+    last: HistoryEntry, entries: Iterable[HistoryEntry]
+) -> list[HistoryEntry]:
+    """`last`, and those of the entries that may belong to the same prune."""
+    namespace_uid = last.namespace_uid or last.uid
+    earlier = [
+        each
+        for each in entries
+        if (each.username, each.namespace_uid) == (last.username, namespace_uid)
+        and last.at - LONGEST_PRUNE <= each.at <= last.at
+        and each.uid != last.uid
+    ]
+    return [last, *earlier]
