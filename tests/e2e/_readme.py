@@ -14,7 +14,7 @@ def register_agent_and_protect(cluster, alice):
     try:
         for command in (
             f"add agent {name} --sponsor alice -n {name}",
-            f"protect {name} --required 1 --retain-volumes Always",
+            f"protect {name} --required 1 --retain-volumes Always --record-deletions Always",
         ):
             ran = alice.run(f"kubectl countersign {command}", answers=[("[y/N] ", "y")])
             assert ran.code == 0, ran.text

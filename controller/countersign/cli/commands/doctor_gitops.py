@@ -37,7 +37,7 @@ def check_agents_access_to_gitops_secrets(
                 FindingState.CHECK,
                 f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} may access the Secrets of {tool} in the namespace {namespace}. "
                 f"With them, an agent can make {tool} delete data without approval.",
-                f"remove its permissions on Secrets in {namespace}: {MANUAL}introduction/limits.md#gitops-tools",
+                f"remove its permissions on Secrets in {namespace}: {MANUAL}reference/gitops-rules.md#what-is-not-checked",
                 bypass=True,
             )
 
