@@ -17,7 +17,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._history import CONFLICT, FORBIDDEN, STORE, build, refer_to
 from tests.features.undo.cli._retained import HOME, MARK
-from tests.support.objects import HOUR
+from tests.support.objects import HOUR, NOW
 
 DATABASE = build("Ledger", "db", spec={"instances": 1})
 SETTINGS = build("ConfigMap", "settings", data={"a": "1"})
@@ -228,6 +228,21 @@ def test_lost_data_is_named_by_every_run(shop):
     shop.delete(shop.create(build("KafkaTopic", "orders", spec={})))
     for _ in range(2):
         assert (shop.undo(), "The data is gone" in shop.shown) == (1, True)
+
+
+def test_deleted_token_stays_lost_although_its_secret_returns(shop):
+    account = {"annotations": {"kubernetes.io/service-account.uid": "1"}}
+    token = build("Secret", "ci", metadata=account, type="kubernetes.io/service-account-token")
+    shop.delete(shop.create(token))
+    assert (shop.undo(privileged=True), bool(shop.read(token))) == (1, True)
+
+
+@pytest.mark.parametrize(("hours", "since", "status"), [(2, None, 1), (2, NOW, 0), (200, None, 0)])
+def test_changes_that_were_evicted_in_the_selected_period_are_missing(shop, hours, since, status):
+    lost = shop.lose()
+    reach = json.dumps({"updates": {"kiro": render_time(NOW - hours * HOUR)}})
+    shop.create(build("ConfigMap", "reach", STORE, data={"reach": reach}))
+    assert (shop.undo(since=since), bool(shop.read(lost))) == (status, True)
 
 
 def test_secret_without_a_copy_stays_lost_although_a_newer_one_has_its_name(shop):

@@ -44,7 +44,7 @@ def print_result(terminal: Terminal, selection: Selection, result: Result) -> No
             f" ({format_truncated_list([each.planned.place.display_name for each in left], 3)})"
         )
     if result.gaps.is_anything_missing:
-        totals += ". Part of what was deleted stays lost (see above)"
+        totals += ". Something stays lost (see above)"
     style = style_green if result.is_complete else style_yellow
     terminal.print_line(style(f"{totals}."))
 
@@ -53,7 +53,7 @@ def _describe_gaps(gaps: Gaps) -> Iterator[str]:
     for message in gaps.objects:
         yield f"Missing from the history, so restore it from your own manifests or backups: {message}"
     for user in gaps.evicted:
-        yield f"The history was full, and has evicted copies of what {user} deleted. Objects may be missing, so compare the result with your own manifests or backups."
+        yield f"The history was full, and has evicted copies of what {user} deleted or changed. Objects may be missing, so compare the result with your own manifests or backups."
     for name in gaps.partial_namespaces:
         yield f"The history has only a part of what was in namespace {name}. Apply the rest from your own manifests or backups. `{get_program_name()} undo` lists any further disks."
     for secret in gaps.tokens:
@@ -79,4 +79,4 @@ def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:
     if selection.subject is Subject.DISKS and has_claims:
         yield "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs. Apply your workloads and Secrets again from your own manifests. A database still expects its old password, so reset that if your chart generates a new one."
     if any(each.has_failed for each in result.outcomes):
-        yield "Fix the errors above, then run the same command again to continue. To skip an object, add --except KIND/NAME."
+        yield "Fix the errors above, then run the same command again, with any flag that they name. To skip an object, add --except KIND/NAME."

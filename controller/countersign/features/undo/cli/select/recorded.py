@@ -149,7 +149,7 @@ def add_recorded(context: Context, wanted: HistoryFilter, selection: Selection) 
         context.terminal.print_line(style_yellow(hint))
     if any(each.always for each in cascades.expand(causes)):
         selection = _add_cascades(context, selection, cascades, causes, namespace)
-    return selection._replace(evicted=_find_evictions(context, starts))
+    return selection._replace(evicted=[*selection.evicted, *_find_evictions(context, starts)])
 
 
 def _add_cascades(

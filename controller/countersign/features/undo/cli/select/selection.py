@@ -30,7 +30,7 @@ class Selection(NamedTuple):
     advice: str = ""
     """How to undo what the user may also have meant."""
     evicted: Sequence[str] = ()
-    """The users of whose selected deletions the history may have evicted a part."""
+    """The users of whose selected changes the history may have evicted a part."""
     partial_namespaces: Sequence[str] = ()
     """The deleted namespaces of whose contents the history has missed a part."""
 

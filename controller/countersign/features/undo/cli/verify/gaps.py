@@ -53,8 +53,7 @@ def find_gaps(
 
 
 def _is_dead_token(step: UndoStep) -> bool:
-    is_always = any(each.entry.always for each in step.deletions)
-    return is_always and bool(get_token_account_uid(step.place, step.wanted))
+    return bool(step.deletions and get_token_account_uid(step.place, step.wanted))
 
 
 def list_lost_data(steps: Sequence[UndoStep]) -> list[str]:
