@@ -1,7 +1,7 @@
 """Plays docs/introduction/tutorial.md on a cluster of its own, and compares the output with what it shows.
 
 With CLUSTER=kind, every command runs. On the local control plane, the commands that need Docker are
-left out, and Countersign runs as local processes.
+left out, and Countersign runs as local processes. The README's first commands are played likewise.
 """
 
 import json
@@ -24,6 +24,7 @@ from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
 from tests.e2e import _life
+from tests.support.objects import get_software_key
 
 PAGE = load_page("docs/introduction/tutorial.md")
 NAME = "countersign-tutorial"
@@ -101,9 +102,9 @@ class Terminal:
         for key, command in PRECONDITIONS.items():
             if key in text:
                 waiting.until(
-                    lambda command=command: self._run(command).code == 0, command, timeout=120
+                    lambda command=command: self.run(command).code == 0, command, timeout=120
                 )
-        ran = self._run(step.script, find_answers(shown))
+        ran = self.run(step.script, find_answers(shown))
         denied = any(part in text for part in DENIED)
         assert (ran.code != 0) == denied, f"{step.script}exit code {ran.code}:\n{ran.text}"
         if step.sample:
@@ -129,7 +130,7 @@ class Terminal:
     def finish(self):
         self._checker.finish()
 
-    def _run(self, script, answers=()):
+    def run(self, script, answers=()):
         whole = f"set -e\n{self._change_folder}{script}"
         return self._reader.run(whole, answers=answers, terminal=True, timeout=360)
 
@@ -151,6 +152,40 @@ def test_tutorial_commands_print_the_documented_output_without_docker(tmp_path):
             else:
                 terminal.play(step)
         terminal.finish()
+
+
+@pytest.mark.local_only(reason="needs a new installation, without reviewers")
+@pytest.mark.timeout(600)
+def test_one_person_sees_a_denial_and_a_restore_with_the_readmes_commands(tmp_path):
+    blocks = load_page("README.md").blocks("sh")
+    [install] = [each.text for each in blocks if "helm install " in each.text]
+    [trial] = [each.lines for each in blocks if "countersign undo " in each.text]
+    helm = install[install.index("helm install ") : install.index("\npipx ")]
+    with _life.bare_cluster(tmp_path / "cluster") as cluster:
+        terminal = Terminal(tmp_path / "home", cluster.paths.bin, imitate_kind(cluster, tmp_path))
+        values = {"outOfCluster": _life.get_chart_values(cluster)["outOfCluster"]}
+        (tmp_path / "values.json").write_text(json.dumps(values))
+        terminal.play(
+            Step(f"image=example.com/image\n{helm} --values {tmp_path}/values.json", None)
+        )
+        _life.run_processes(cluster, values)
+
+        questions = {"add": 1, "undo": 2}
+        runs = [
+            terminal.run(line, [("[y/N] ", "y")] * questions.get(line.split()[2], 0))
+            for line in trial
+        ]
+        output = "".join(each.text for each in runs)
+        print(output)
+        assert [each.code for each in runs] == [0, 0, 0, 1, 0, 0]
+        assert DENIED[0] in output
+        assert len(output.splitlines()) <= 80
+        read = "kubectl -n trial get secret key -o go-template='{{.data.password | base64decode}}'"
+        assert terminal.run(read).text.strip() == "only-copy"
+
+        (tmp_path / "bob.pub").write_text(get_software_key("bob").public_key)
+        for command in (f"add reviewer bob --keys {tmp_path}/bob.pub", "remove agent trial"):
+            terminal.play(Step(f"kubectl countersign {command} --yes", None))
 
 
 def imitate_kind(cluster, folder):
