@@ -96,7 +96,7 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
     first, last = message.split("\n")
     assert first == (
         f'WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: namespace "payments" on prod-eu-1. '
-        f"Give your reason, if you can: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
+        f"Give a reason if you can: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
     assert last == (
         "It needs 2 approvals (1 of 2). It would also delete 2 PVCs. "

@@ -51,14 +51,15 @@ def collect_command_manifests(
     """Returns the manifests that a page's `kubectl countersign add` and `protect` commands would
     write.
 
-    The key files that a command names are created for it. `--replace` modifies an existing object.
+    The key files that a command names are created for it. `--replace` modifies an existing object,
+    and the README's trial asks the cluster for its sponsor (tests/e2e/test_tutorial.py).
     """
     written: list[dict[str, Any]] = []
     for line in (
         line
         for block in load_page(name).blocks("sh")
         for line in block.lines
-        if line.startswith(WRITING) and "--replace" not in line
+        if line.startswith(WRITING) and "--replace" not in line and " trial " not in line
     ):
         arguments = shlex.split(line, comments=True)[2:]
         if "--keys" in arguments:

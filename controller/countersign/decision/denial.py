@@ -136,7 +136,7 @@ class _PendingDenial:
         needs = self._describe_needs() + self._in_place
         details = (needs, *self.advice.sentences, _format_wait_instruction(name))
         answer = self._build(
-            f"{self._opening} {report} {self.context.not_done_message}. Give your reason, if you can: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+            f"{self._opening} {report} {self.context.not_done_message}. Give a reason if you can: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
             " ".join(each for each in details if each),
         )
         # Long warnings are truncated (http/admission_review.py), so the command in this one has the

@@ -228,7 +228,8 @@ def test_undo_restores_an_object_that_owned_pvcs_in_several_namespaces(cluster):
     ]
     record = cluster.add_retained_deletion("one", claims=1, target=owner, volumes=volumes)
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "team", LATER) == 0
-    uids = [each["metadata"]["uid"] for each in cluster.get_objects_by_name("namespaces").values()]
+    namespaces = cluster.get_objects_by_name("namespaces")
+    uids = [namespaces[name]["metadata"]["uid"] for name in sorted(namespaces)]
     assert cluster.get_objects_by_name("configmaps")[record]["metadata"]["annotations"][
         UNDO
     ] == ",".join(uids)

@@ -80,7 +80,7 @@ def describe_privileges(cluster, place, wanted, live=None):
         (
             ObjectLocation("authorization.openshift.io", "v1", "rolebindings", "payments", "x"),
             {},
-            "it grants permissions",
+            "the whole cluster",  # The history records nothing of this group, so it is forged.
         ),
         (WEB, {"spec": {"template": {"spec": "text"}}}, "its contents cannot be checked"),
     ],

@@ -13,6 +13,7 @@ from starlette.responses import Response
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.decision.response import Reason
 from countersign.features.undo.cli.doctor import check_agents_reading_secret_history
+from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history import HistoryStore
 from countersign.features.undo.history.entry import (
     HistoryEntry,
@@ -122,7 +123,7 @@ def test_recording_of_secret_contents_can_be_disabled():
     assert kept.delete("key", "secrets")["warnings"] == [
         "countersign: this change cannot be undone: the contents of Secrets are not kept"
     ]
-    assert (kept.world.list_objects("secrets"), kept.step().action) == ([], "cannot")
+    assert (kept.world.list_objects("secrets"), kept.step().action) == ([], UndoAction.CANNOT)
 
 
 def test_old_value_is_recorded_even_if_the_new_one_is_too_large(kept):
