@@ -377,14 +377,10 @@ def annotate_with_approval_and_undo(argo, plugin, shop, url, annotations):
     plugin("alice", f"undo {request} --yes")
 
 
-@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "Namespace"])
-def test_tracking_id_on_a_persons_data_requires_approval_and_can_be_undone(
-    argo, cluster, plugin, kind
-):
+def prune_by_tracking_id_and_undo(argo, plugin, ledger, kind):
     shop = deploy_shop(argo)
-    ledger = cluster.namespace("ledger")
     disk = create_disk(argo, ledger)
-    cluster.create_pvc(ledger)
+    argo.cluster.create_pvc(ledger)
     wait_until_bound(argo, ledger, disk)
     url = get_pvc_url(ledger)
     tracked = f"{ledger}/data"
@@ -394,6 +390,24 @@ def test_tracking_id_on_a_persons_data_requires_approval_and_can_be_undone(
     annotations = {TRACKING_ID: f"{shop.name}:/{kind}:{tracked}"}
     annotate_with_approval_and_undo(argo, plugin, shop, url, annotations)
     check_stays_restored(argo, shop.name, ledger, disk)
+
+
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "Namespace"])
+def test_tracking_id_on_a_persons_data_requires_approval_and_can_be_undone(
+    argo, cluster, plugin, kind
+):
+    prune_by_tracking_id_and_undo(argo, plugin, cluster.namespace("ledger"), kind)
+
+
+@pytest.mark.nightly(reason="waits for a prune, and for two syncs")
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "Namespace"])
+def test_tracking_id_does_not_return_from_the_recorded_prune(argo, cluster, plugin, kind):
+    with cluster.protected() as environment:
+        always = {"spec": {"retainVolumes": "Always", "recordDeletions": "Always"}}
+        cluster.api.patch(path("protectedenvironments", environment), always)
+        ledger = cluster.namespace("ledger", labels={build_environment_label(environment): "yes"})
+        wait_until_recording(cluster, ledger)
+        prune_by_tracking_id_and_undo(argo, plugin, ledger, kind)
 
 
 def test_removing_prune_false_requires_approval_and_can_be_undone(argo, cluster, plugin):

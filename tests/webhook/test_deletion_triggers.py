@@ -26,8 +26,11 @@ from tests.features.undo.history._recorded import HistoryHarness
 from tests.features.undo.volumes._retaining import (
     DAY,
     create_bound_pvc,
+    delete_pvc,
     get_retention_state,
+    read_record,
     reconcile_with_retention,
+    settle,
 )
 from tests.policies import _hardened as hardened
 from tests.support.admission import list_called_rule_webhooks
@@ -96,6 +99,20 @@ def test_update_waits_for_an_approval_and_for_the_volume_to_be_retained(story):
     assert get_retention_state(story.world, volume) == ("Retain", True)
     reconcile_with_retention(operator, after=7 * DAY)
     assert get_retention_state(story.world, volume) == ("Delete", False)
+
+
+def test_pvc_is_saved_without_the_annotation_that_had_it_deleted(story):
+    operator = OperatorHarness(story.world)
+    volume = create_bound_pvc(story.world)
+    story.sign(get_change_request_name(update(story, PVCS, "ledger", TRACKED)))
+    reconcile_with_retention(operator)
+    story.world.update(
+        PVCS, "ledger", lambda pvc: pvc["metadata"].update(TRACKED), namespace="payments"
+    )
+    delete_pvc(story.world, volume)
+    settle(operator)
+    _, [claim] = read_record(story.world)
+    assert "annotations" not in claim["metadata"]
 
 
 def test_namespace_waits_until_the_history_would_record_its_objects():

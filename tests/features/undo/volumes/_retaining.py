@@ -2,6 +2,9 @@
 reconcilers, and read the retention records.
 """
 
+import base64
+import gzip
+import json
 from datetime import timedelta
 from typing import Any
 
@@ -146,3 +149,9 @@ def get_annotation(world, volume):
 def get_only_record(world):
     [record] = world.list_objects("configmaps", namespace="countersign")
     return record
+
+
+def read_record(world):
+    record = get_only_record(world)
+    packed = base64.b64decode(record["binaryData"]["objects.json.gz"])
+    return json.loads(record["data"]["record"]), json.loads(gzip.decompress(packed))

@@ -1,7 +1,5 @@
 """What the operator saves of a PVC and its namespace, however the volume is retained."""
 
-import base64
-import gzip
 import json
 from datetime import timedelta
 from hashlib import shake_128
@@ -19,6 +17,7 @@ from tests.features.undo.volumes._retaining import (
     get_annotation,
     get_only_record,
     get_retention_state,
+    read_record,
     retain_always,
     settle,
 )
@@ -69,12 +68,6 @@ def edit_annotation(world, volume, edit):
     edit(saved["always"])
     note = {RETENTION_KEY: json.dumps(saved)}
     world.update("persistentvolumes", volume, lambda it: it["metadata"].update(annotations=note))
-
-
-def read_record(world):
-    record = get_only_record(world)
-    packed = base64.b64decode(record["binaryData"]["objects.json.gz"])
-    return json.loads(record["data"]["record"]), json.loads(gzip.decompress(packed))
 
 
 def restart(world):

@@ -34,6 +34,8 @@ class CopyUpdateReconciler:
     def _needs_update(self, record: RetentionRecord) -> bool:
         if "omitted" not in record.details:
             return False  # An earlier version wrote it, so it could not say what an update cuts.
+        if record.details.get("savedBeforeTrigger"):
+            return False  # A later copy has the label or annotation for which a tool deletes it.
         changed = set(self._list_copies(record)) - self._saved[record.uid]
         return bool(changed) and self._cache.may_update(record.uid, changed)
 

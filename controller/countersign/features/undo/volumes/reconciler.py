@@ -358,6 +358,8 @@ class RetentionReconciler:
             ],
             **extra_fields,
         }
+        if target.kind == PVCS and change_request.is_triggered_deletion:
+            contents["savedBeforeTrigger"] = True
         # List the objects to be deleted only once: a later list could miss what the deletion has
         # already removed.
         inventory = (

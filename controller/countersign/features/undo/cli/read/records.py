@@ -100,6 +100,8 @@ class DeletionRecord(NamedTuple):
     is_undone: bool
     is_discarded: bool
     is_unused: bool
+    is_saved_before_trigger: bool
+    """Whether the target is a PVC that was saved before an update made another tool delete it."""
 
     @property
     def is_namespace(self) -> bool:
@@ -213,6 +215,7 @@ def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:
         is_undone=ANNOTATION_UNDONE in annotations,
         is_discarded=ANNOTATION_DISCARD in annotations,
         is_unused=ANNOTATION_UNUSED in annotations,
+        is_saved_before_trigger=bool(stored.get("savedBeforeTrigger")),
     )
 
 

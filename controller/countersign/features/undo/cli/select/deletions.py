@@ -5,6 +5,7 @@ The functions raise CountersignError.
 
 from collections.abc import Sequence
 
+from countersign.api.deletion_triggers import MEMBERS
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import Context
@@ -84,8 +85,21 @@ def load_changes(history: HistoryStore, record: DeletionRecord) -> list[Recorded
         entries = list(filter(scope.includes_history_entry, history.list_entries(wanted)))
         changes = history.load_all_changes_of_same_objects(entries)
         found = [drop_status_conditions_set_since(each, scope.since) for each in changes]
+    if record.is_saved_before_trigger:
+        for saved in record.unpack_claims():
+            found = [_revert_trigger(each, saved) for each in found]
     copied = {each.entry.place for each in found if each.body and each.selected}
     return [*found, *(each for each in record.unpack_objects() if each.entry.place not in copied)]
+
+
+def _revert_trigger(change: RecordedChange, saved: RecordedChange) -> RecordedChange:
+    """With the labels and annotations that it had at its deletion, the PVC would be deleted again."""
+    deleted = get_mapping(change.body, "object")
+    if change.entry.place != saved.entry.place or not deleted:
+        return change
+    before = {each: get_mapping(saved.body, "object", "metadata", each) for each in MEMBERS}
+    reverted = {**deleted, "metadata": {**get_mapping(deleted, "metadata"), **before}}
+    return change._replace(body={**get_mapping(change.body), "object": reverted})
 
 
 def wait_until_deleted(context: Context, record: DeletionRecord) -> None:
