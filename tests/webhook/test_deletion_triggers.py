@@ -104,10 +104,11 @@ def test_update_waits_for_an_approval_and_for_the_volume_to_be_retained(story):
 def test_pvc_is_saved_without_the_annotation_that_had_it_deleted(story):
     operator = OperatorHarness(story.world)
     volume = create_bound_pvc(story.world)
-    story.sign(get_change_request_name(update(story, PVCS, "ledger", TRACKED)))
+    trigger = {"annotations": {"argocd.argoproj.io/sync-options": "Force=true"}}
+    story.sign(get_change_request_name(update(story, PVCS, "ledger", trigger)))
     reconcile_with_retention(operator)
     story.world.update(
-        PVCS, "ledger", lambda pvc: pvc["metadata"].update(TRACKED), namespace="payments"
+        PVCS, "ledger", lambda pvc: pvc["metadata"].update(trigger), namespace="payments"
     )
     delete_pvc(story.world, volume)
     settle(operator)

@@ -90,8 +90,9 @@ def _define_deadline(
     )
 
 
+ARGO_CD_TRACKING_ID: Final = "argocd.argoproj.io/tracking-id"
 DELETION_TRIGGERS: Final = (
-    _define_tracking("annotations", "argocd.argoproj.io/tracking-id"),
+    _define_tracking("annotations", ARGO_CD_TRACKING_ID),
     # Most Helm charts set the first label too, to the name of their release.
     _define_tracking("labels", "app.kubernetes.io/instance", names_application=True),
     _define_tracking("labels", "argocd.argoproj.io/instance"),

@@ -87,6 +87,7 @@ def test_pvc_is_saved_as_last_seen(story, operator, way, is_operator_down):
         "kubectl.kubernetes.io/last-applied-configuration": "{}",
         "kube-countersign.dev/reason": "none",
         "janitor/expires": "2020-01-01",
+        "argocd.argoproj.io/tracking-id": "shop:/PersistentVolumeClaim:payments/ledger",
     }
     labels = {"role": "primary", "cleanup.kyverno.io/ttl": "1h"}
     change_claim(

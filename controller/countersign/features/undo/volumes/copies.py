@@ -8,7 +8,7 @@ written, and so keep the volume from being retained.
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from countersign.api.deletion_triggers import MEMBERS, sets_time_to_live
+from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID, MEMBERS, sets_time_to_live
 from countersign.cache.owners import is_ephemeral_pvc
 from countersign.features.undo.history.entry import ObjectLocation, compress_body
 from countersign.features.undo.history.fields import LAST_APPLIED_ANNOTATION
@@ -90,13 +90,14 @@ def select_content(parts: JsonObject, *, is_claim: bool) -> str:
 def _select_keys(parts: JsonObject, member: str) -> Json:
     """The labels or annotations to restore.
 
-    With its time to live, a cleaner might delete the restored object at once. kubectl's last-applied
-    annotation only repeats the object.
+    With its time to live or its tracking ID, a cleaner or Argo CD might delete the restored object
+    at once. kubectl's last-applied annotation only repeats the object.
     """
     entries = {
         key: value
         for key, value in get_string_map(parts, member).items()
-        if key != LAST_APPLIED_ANNOTATION and not sets_time_to_live(key, value)
+        if key not in (LAST_APPLIED_ANNOTATION, ARGO_CD_TRACKING_ID)
+        and not sets_time_to_live(key, value)
     }
     manifest = build_restore_manifest(_ANY_PLACE, {"metadata": {member: entries}})
     return dict(get_mapping(manifest, "metadata", member))
