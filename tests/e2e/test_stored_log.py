@@ -39,6 +39,7 @@ def test_auditor_reads_the_decisions_of_a_replaced_webhook(cluster, auditor):
     name = cluster.namespace("stored")
     request = cluster.delete_namespace("kiro", name).held()
     cluster.approve(request)
+    cluster.wait_for(request, "Approved")
     cluster.delete_namespace("kiro", name).passed()
     cluster.restart_webhook()
     cluster.wait_in_force()
