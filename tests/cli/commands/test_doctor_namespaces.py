@@ -1,6 +1,7 @@
 import pytest
 
 from countersign.api.views import read_agent
+from countersign.cli.access import fetch_rbac
 from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.commands.doctor_namespaces import check_agents_watch_their_namespaces
 from tests.support.fake_kubectl import FakeKubectl
@@ -22,6 +23,8 @@ def test_doctor_names_the_command_for_namespaces_that_an_agent_may_not_watch(wat
     [role] = [each for each in objects if each["kind"] == "ClusterRole"]
     role["rules"] = [role["rules"][0] | {"resourceNames": watched}]
 
-    findings = check_agents_watch_their_namespaces(FakeKubectl(*objects), [read_agent(objects[1])])
+    findings = check_agents_watch_their_namespaces(
+        [read_agent(objects[1])], fetch_rbac(FakeKubectl(*objects))
+    )
 
     assert [line for each in findings for line in each.details] == commands

@@ -1,5 +1,6 @@
 import pytest
 
+from countersign.cli.access import fetch_rbac
 from countersign.cli.agent_setup import build_agent_manifests, build_group_agent_manifests
 from countersign.cli.commands.doctor_people import check_people
 from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
@@ -17,7 +18,7 @@ from tests.cli.commands._team import (
 def check(cluster):
     kinds = ("protectedenvironments", "agentidentities", "namespaces", "serviceaccounts")
     objects = ClusterObjects("countersign", *(list_objects(cluster, each) for each in kinds))
-    return list(check_people(cluster, objects, NOW))
+    return list(check_people(cluster, objects, fetch_rbac(cluster), NOW))
 
 
 @pytest.mark.parametrize(

@@ -143,6 +143,7 @@ def collect_findings(
 
     Raises KubectlError if Countersign's custom resources cannot be read.
     """
+    from countersign.cli.access import fetch_rbac  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor_namespaces import check_agents_watch_their_namespaces  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor_people import check_people  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor_proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
@@ -153,9 +154,10 @@ def collect_findings(
         check_unregistered_agents,
     )
 
-    environments, identities, *others = run_concurrently(
+    environments, identities, rbac, *others = run_concurrently(
         partial(list_objects, cluster, f"protectedenvironments.{GROUP}"),
         partial(list_objects, cluster, f"agentidentities.{GROUP}"),
+        partial(fetch_rbac, cluster),
         partial(list_if_allowed, cluster, "namespaces"),
         partial(list_if_allowed, cluster, "clusterrolebindings", _OPERATOR_SELECTOR),
         partial(
@@ -243,14 +245,14 @@ def collect_findings(
         ),
         *check_own_username(cluster),
         *check_agent_service_accounts(absent, accounts),
-        *check_unregistered_agents(cluster, objects),
+        *check_unregistered_agents(objects, rbac),
         *_check_status_conditions(list(map(read_environment, environments)), "environment"),
         *warn_of_environments_without_namespaces(sorted(empty - {_SYSTEM_ENVIRONMENT})),
         *check_namespace_owners(namespaces or (), ours),
         *_check_status_conditions(agents, "agent"),
-        *check_people(cluster, objects, now),
+        *check_people(cluster, objects, rbac, now),
         *check_suspensions(identities),
-        *check_agents_watch_their_namespaces(cluster, agents),
+        *check_agents_watch_their_namespaces(agents, rbac),
         *_check_agents_for_rbac_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, service_accounts or ()),
         *_check_privileged_accounts(environments),

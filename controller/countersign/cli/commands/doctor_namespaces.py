@@ -2,32 +2,26 @@
 
 import shlex
 from collections.abc import Iterator, Sequence
-from functools import partial
 
 from countersign.api.views import AgentView
+from countersign.cli.access import RbacObjects
 from countersign.cli.agent_setup import AGENTS_NAMESPACE
 from countersign.cli.commands.doctor_setup import Finding, FindingState
-from countersign.cli.kubectl import KubectlClient, list_if_allowed, run_concurrently
 from countersign.kube.document import get_name, get_namespace
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.evaluate import Rbac, find_permission_scopes
-from countersign.rbac.objects import parse_binding, parse_role
 
 
 def check_agents_watch_their_namespaces(
-    cluster: KubectlClient, agents: Sequence[AgentView]
+    agents: Sequence[AgentView], objects: RbacObjects | None
 ) -> Iterator[Finding]:
-    """Earlier versions of `add agent` did not grant that. Raises KubectlError."""
-    roles, cluster_bindings, bindings = run_concurrently(
-        partial(list_if_allowed, cluster, "clusterroles"),
-        partial(list_if_allowed, cluster, "clusterrolebindings"),
-        partial(list_if_allowed, cluster, "rolebindings", "--all-namespaces"),
-    )
-    if None in (roles, cluster_bindings, bindings):
+    """Earlier versions of `add agent` did not grant that."""
+    if objects is None:
         return
-    rbac = Rbac(dict(map(parse_role, roles)), map(parse_binding, cluster_bindings))
+    cluster_bindings = [each for each in objects.bindings if not get_namespace(each)]
+    rbac = RbacObjects(objects.roles, cluster_bindings).parse()
     namespaces_by_binding: dict[str, list[str]] = {}
-    for binding in bindings:
+    for binding in filter(get_namespace, objects.bindings):
         namespaces_by_binding.setdefault(get_name(binding), []).append(get_namespace(binding))
     commands = []
     for agent in filter(_has_generated_account, agents):

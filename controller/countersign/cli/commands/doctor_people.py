@@ -9,7 +9,6 @@ from countersign.api.usernames import casefold_username
 from countersign.cli.access import (
     RbacObjects,
     build_snapshot,
-    fetch_rbac,
     find_unreachable_quorums,
     resolve_people,
 )
@@ -24,10 +23,9 @@ from countersign.rbac.objects import parse_binding
 
 
 def check_people(
-    cluster: KubectlClient, objects: ClusterObjects, now: datetime
+    cluster: KubectlClient, objects: ClusterObjects, rbac: RbacObjects | None, now: datetime
 ) -> Iterator[Finding]:
     """Raises CountersignError."""
-    rbac = fetch_rbac(cluster)
     reviewers = list_if_allowed(cluster, REVIEWERS)
     if rbac is None or reviewers is None:
         yield Finding(

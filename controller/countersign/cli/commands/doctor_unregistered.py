@@ -5,14 +5,13 @@ from collections.abc import Iterator
 from countersign.api.names import MANUAL
 from countersign.api.types import Cluster
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment, parse_namespace
-from countersign.cli.access import fetch_rbac
+from countersign.cli.access import RbacObjects
 from countersign.cli.commands.doctor_setup import (
     MAX_NAMES_LISTED,
     ClusterObjects,
     Finding,
     FindingState,
 )
-from countersign.cli.kubectl import KubectlClient
 from countersign.decision.identify import Agent
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import get_name, get_namespace
@@ -25,8 +24,10 @@ from countersign.rbac.privileged_accounts import (
 )
 
 
-def check_unregistered_agents(cluster: KubectlClient, objects: ClusterObjects) -> Iterator[Finding]:
-    """Fails if RBAC lets an unregistered agent delete something protected. Raises KubectlError."""
+def check_unregistered_agents(
+    objects: ClusterObjects, rbac: RbacObjects | None
+) -> Iterator[Finding]:
+    """Fails if RBAC lets an unregistered agent delete something protected."""
     snapshot = Snapshot(
         Cluster(name="", uid=""),
         identities={get_name(each): parse_agent_identity(each) for each in objects.identities},
@@ -38,7 +39,6 @@ def check_unregistered_agents(cluster: KubectlClient, objects: ClusterObjects) -
     unregistered = [each for each in accounts if _is_unregistered_agent(each, snapshot)]
     if not unregistered:
         return
-    rbac = fetch_rbac(cluster)
     if rbac is None:
         yield Finding(
             FindingState.CHECK,
