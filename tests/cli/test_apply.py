@@ -65,7 +65,8 @@ def test_add_without_a_terminal_fails_unless_yes_is_passed(monkeypatch):
     parser = argparse.ArgumentParser()
     apply.add_apply_flags(parser)
     with pytest.raises(
-        NoTerminalError, match=r"add --yes\. To only print them, add --dry-run=client -o yaml"
+        NoTerminalError,
+        match=r"add --yes\. To only print the changes, add --dry-run=client -o yaml",
     ):
         apply.apply_or_print_manifests(parser.parse_args([]), [build_reviewer(usernames=["bob"])])
     assert cluster.written == []

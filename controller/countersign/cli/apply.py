@@ -16,6 +16,7 @@ from countersign.api.names import API_VERSION, MANUAL
 from countersign.api.sentences import DRY_RUN
 from countersign.cli.accounts import warn_of_missing_accounts, warn_of_unregistered_sponsors
 from countersign.cli.arguments import build_kubectl
+from countersign.cli.confirmation import require_confirmation
 from countersign.cli.current_context import load_current_context
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.manifest_lines import summarize_manifest
@@ -78,7 +79,7 @@ def apply_or_print_manifests(
             )
         except NoTerminalError as error:
             raise NoTerminalError(
-                f"{error}\nTo apply the changes without a prompt, add --yes. To only print them, add --dry-run=client -o yaml."
+                f"{error} To only print the changes, add --dry-run=client -o yaml."
             ) from None
     for document in documents:
         _validate_manifest(document)
@@ -126,8 +127,8 @@ def apply_manifests(
         warn_of_unregistered_sponsors(cluster, terminal, identities)
     for each in identities:
         warn_of_missing_accounts(cluster, terminal, each, created)
-    if not yes and terminal.prompt(f"Apply this to {context}? [y/N] ").lower() not in ("y", "yes"):
-        raise CountersignError("Cancelled. Nothing was changed.")
+    if not yes:
+        require_confirmation(terminal, f"Apply this to {context}?", "--yes")
     for document, change, old in zip(documents, merged, live, strict=True):
         _apply_change(cluster, terminal, document, change, old)
     if terminal.is_tty and new[-1]["kind"] not in _KINDS_WITH_IN_FORCE:

@@ -14,11 +14,12 @@ from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.apply import derive_resource_name, get_context_name, get_existing_object
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.commands.add import find_existing_reviewer, is_reviewer_username
+from countersign.cli.confirmation import require_confirmation
 from countersign.cli.kubectl import KubectlClient, list_objects, run_concurrently
 from countersign.cli.manifest_lines import format_object, format_subjects
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import derive_agent_name
-from countersign.cli.terminal import NoTerminalError, Terminal, style_green, style_yellow
+from countersign.cli.terminal import Terminal, style_green, style_yellow
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_name, get_namespace, get_string
 from countersign.kube.errors import CountersignError
@@ -122,7 +123,7 @@ def _run_plan(cluster: KubectlClient, plan: "RemovalPlan", options: argparse.Nam
     if options.dry_run:
         return 0
     if not options.yes:
-        _ask_for_confirmation(cluster, terminal)
+        require_confirmation(terminal, f"Remove this from {get_context_name(cluster)}?", "--yes")
     for done, step in enumerate(plan.steps):
         try:
             _run_step(cluster, step)
@@ -133,15 +134,6 @@ def _run_plan(cluster: KubectlClient, plan: "RemovalPlan", options: argparse.Nam
             raise
     terminal.print_line(style_green("Removed."))
     return 0
-
-
-def _ask_for_confirmation(cluster: KubectlClient, terminal: Terminal) -> None:
-    try:
-        answer = terminal.prompt(f"Remove this from {get_context_name(cluster)}? [y/N] ")
-    except NoTerminalError as error:
-        raise NoTerminalError(f"{error}\nTo remove without a prompt, add --yes.") from None
-    if answer.lower() not in ("y", "yes"):
-        raise CountersignError("Cancelled. Nothing was changed.")
 
 
 def _describe_step(step: "Step") -> str:

@@ -35,12 +35,12 @@ from countersign.cli.arguments import (
 )
 from countersign.cli.child_process import use_exit_handlers
 from countersign.cli.commands.run import add_agent_credentials_for_cluster, create_agent
+from countersign.cli.confirmation import require_confirmation
 from countersign.cli.current_context import load_current_context
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.program_name import get_program_name
 from countersign.cli.resource_names import derive_agent_name
 from countersign.cli.terminal import (
-    NoTerminalError,
     Terminal,
     style_bold,
     style_dim,
@@ -378,12 +378,7 @@ def _confirm_and_apply(file_changes: FileChangePlan, terminal: Terminal, *, yes:
             terminal.print_line(
                 "  ", {"+": style_green, "-": style_red}.get(line[0], style_dim)(line)
             )
-    try:
-        if not yes and terminal.prompt("Change these files? [y/N] ").lower() not in ("y", "yes"):
-            raise CountersignError("Cancelled. No file was changed.")
-    except NoTerminalError as error:
-        raise NoTerminalError(
-            f"{error}\nTo apply the changes without a prompt, add --yes."
-        ) from None
+    if not yes:
+        require_confirmation(terminal, "Change these files?", "--yes")
     file_changes.apply_changes()
     return True

@@ -1,4 +1,4 @@
-"""Asks the user, and says what a command is waiting for or which permission it lacks."""
+"""Says what a command is waiting for, or which permission it lacks."""
 
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -9,34 +9,13 @@ from countersign.api import sentences
 from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
 from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import NoTerminalError, Terminal, style_yellow
+from countersign.cli.terminal import Terminal, style_yellow
 from countersign.kube.errors import CountersignError
 
 _POLL_SECONDS: Final = 0.5
 _POLLS_BEFORE_MESSAGE: Final = 4
 _POLLS_BETWEEN_EXPLANATIONS: Final = 10
 _MAX_POLLS: Final = 240
-
-
-def prompt_user(terminal: Terminal, question: str, non_interactive_flag: str) -> str:
-    """Asks the user a question, and returns the answer.
-
-    `non_interactive_flag` is the flag that scripts pass instead of answering. Raises
-    NoTerminalError.
-    """
-    try:
-        return terminal.prompt(question)
-    except NoTerminalError as error:
-        raise NoTerminalError(
-            f"{error}\nTo continue without a prompt, add {non_interactive_flag}."
-        ) from None
-
-
-def require_confirmation(terminal: Terminal, question: str, non_interactive_flag: str) -> None:
-    """Raises CountersignError unless the user answers yes."""
-    answer = prompt_user(terminal, f"{question} [y/N] ", non_interactive_flag)
-    if answer.lower() not in ("y", "yes"):
-        raise CountersignError("Cancelled. Nothing was changed.")
 
 
 def wait_until(

@@ -7,11 +7,12 @@ from typing import Final
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.confirmation import prompt_user
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
 from countersign.features.undo.cli.apply.records import annotate_record
-from countersign.features.undo.cli.dialog import explain_permission_errors, prompt_user, wait_until
+from countersign.features.undo.cli.dialog import explain_permission_errors, wait_until
 from countersign.features.undo.cli.discard_history import (
     confirm_and_delete_entries,
     delete_entries,

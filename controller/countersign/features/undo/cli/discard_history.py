@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from functools import partial
 
 from countersign.api.history import DISCARD_OPTION
+from countersign.cli.confirmation import prompt_user
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_bold, style_green
-from countersign.features.undo.cli.dialog import prompt_user
 from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.entry import HistoryEntry

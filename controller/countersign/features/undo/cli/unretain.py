@@ -12,9 +12,10 @@ from typing import Final
 from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention, read_advance_retention
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.confirmation import require_confirmation
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.terminal import Terminal, style_bold, style_red
-from countersign.features.undo.cli.dialog import explain_permission_errors, require_confirmation
+from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.kube.document import JsonObject, get_name, get_string, get_uid, is_terminating
 
 _EXAMPLES: Final = """\

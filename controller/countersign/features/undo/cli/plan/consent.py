@@ -3,10 +3,10 @@
 from datetime import datetime
 
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
+from countersign.cli.confirmation import require_confirmation
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.dialog import require_confirmation
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
