@@ -13,7 +13,7 @@ from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.api.types import GroupResource, Meta, Profile, ProtectFrom, Reviewer
 from countersign.kube.api import ApiError
-from countersign.operator.protection.apply import strip_server_managed_fields
+from countersign.operator.protection.last_write import strip_server_managed_fields
 from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
 from tests.operator.protection._protected import (
     CONFIGURATION,

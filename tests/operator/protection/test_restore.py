@@ -9,7 +9,7 @@ import pytest
 
 from countersign.kube.api import ApiError
 from countersign.kube.errors import CannotDecideError
-from countersign.operator.protection.apply import strip_server_managed_fields
+from countersign.operator.protection.last_write import strip_server_managed_fields
 from tests.operator.protection._protected import (
     CONFIGURATION,
     POLICIES,

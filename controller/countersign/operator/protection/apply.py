@@ -20,16 +20,15 @@ import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
 from countersign.cache.views import Watches
-from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
+from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.kube.document import (
     JsonObject,
     get_list,
-    get_mapping,
     get_name,
     get_string,
     get_uid,
@@ -40,10 +39,11 @@ from countersign.operator.protection.diff import (
     Repair,
     TamperingKind,
     find_last_foreign_field_manager,
-    list_differences,
     list_missing_fields,
 )
 from countersign.operator.protection.fallback import FallbackSwitch, has_same_webhooks
+from countersign.operator.protection.last_write import LastWrite, parse_resource_version
+from countersign.operator.protection.overwrite import create_or_patch
 from countersign.operator.protection.unconfirmed import UnconfirmedWrites
 from countersign.policies.objects import (
     COLLECTIONS,
@@ -61,7 +61,6 @@ _OWNER_PATH: Final = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER_CL
 _CONFIGURATION_PATH: Final = (
     f"{get_collection_path('ValidatingWebhookConfiguration')}/{CONFIGURATION}"
 )
-_CONFLICT_ATTEMPTS: Final = 5
 # more concurrent writes would take the API server's CPU away from other clients
 _MAX_CONCURRENT_WRITES: Final = 4
 _RETRY_PAUSE: Final = 0.1  # seconds between retries of a write
@@ -75,54 +74,6 @@ _PAUSES_UNTIL_LOADED: Final = 12
 _log = logging.getLogger(__name__)
 
 RepairCallback = Callable[[Repair], None]
-
-
-@dataclass(frozen=True, slots=True)
-class _LastWrite:
-    """An admission object as the operator last wrote it.
-
-    `state` has its significant fields, and `version` is the resourceVersion that the write
-    produced. `previous_state` is its state before that write. `checked_version` is the newest
-    earlier resourceVersion that has been checked for tampering.
-    """
-
-    guard: AdmissionObject
-    state: JsonObject
-    version: int
-    previous_state: JsonObject
-    checked_version: int
-
-    @classmethod
-    def from_response(
-        cls,
-        admission_object: AdmissionObject,
-        response: JsonObject,
-        previous_write: "_LastWrite | None",
-        checked_version: int,
-    ) -> "_LastWrite":
-        return cls(
-            admission_object,
-            strip_server_managed_fields(response),
-            _parse_resource_version(response),
-            previous_write.state if previous_write else {},
-            checked_version,
-        )
-
-    def overwrote_foreign_change(self, document: JsonObject) -> bool:
-        """Returns whether this write overwrote a change that somebody else made just before it."""
-        return self.checked_version < _parse_resource_version(
-            document
-        ) < self.version and strip_server_managed_fields(document) not in (
-            self.state,
-            self.previous_state,
-        )
-
-    def is_expected_watch_event(self, event: str, document: JsonObject) -> bool:
-        """Returns whether a watch event shows the desired state, or a version up to this write."""
-        return event != "DELETED" and (
-            strip_server_managed_fields(document) == self.state
-            or 0 < _parse_resource_version(document) <= self.version
-        )
 
 
 class AdmissionObjectWriter:
@@ -149,7 +100,7 @@ class AdmissionObjectWriter:
         self._wake = wake
         self._pause = pause
         self._loaded_at = 0.0
-        self._last_writes: dict[str, _LastWrite] = {}
+        self._last_writes: dict[str, LastWrite] = {}
         self._known: set[str] = set()
         self._existing: set[str] = set()
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -364,57 +315,27 @@ class AdmissionObjectWriter:
             # it shows a change that this write has already overwritten.
             if known.is_expected_watch_event(event, document):
                 if known.overwrote_foreign_change(document) and not is_own_write:
-                    self._on_repair(
-                        self._build_tampering_repair_report(
-                            known, TamperingKind.CHANGED, document, began
-                        )
-                    )
+                    seconds = self._clock.monotonic() - began
+                    self._on_repair(known.describe_repair(TamperingKind.CHANGED, document, seconds))
                     self._last_writes[path] = replace(
-                        known, checked_version=_parse_resource_version(document)
+                        known, checked_version=parse_resource_version(document)
                     )
                 return
             # Restore the object without delay, and check concurrently whether Countersign is being
             # uninstalled.
             answer, owner = await asyncio.gather(
-                self._create_or_patch(known.guard, exists=event != "DELETED"),
+                create_or_patch(self._api, known.guard, exists=event != "DELETED"),
                 self.fetch_owner_cluster_role_uid(),
             )
             if not owner:
                 await self._delete_if_exists(path)
                 return
             # If the version is unchanged, the event was stale, and the object was already correct.
-            if _parse_resource_version(answer) != known.version and not is_own_write:
-                self._on_repair(
-                    self._build_tampering_repair_report(
-                        known,
-                        TamperingKind.DELETED if event == "DELETED" else TamperingKind.CHANGED,
-                        document,
-                        began,
-                    )
-                )
-            self._remember_last_write(known.guard, answer, known, _parse_resource_version(document))
-
-    def _build_tampering_repair_report(
-        self,
-        last_write: _LastWrite,
-        tampering: TamperingKind,
-        observed_object: JsonObject,
-        started_at: float,
-    ) -> Repair:
-        gone = tampering is TamperingKind.DELETED
-        return Repair(
-            kind=last_write.guard.kind,
-            name=last_write.guard.name,
-            collection=last_write.guard.collection,
-            what=tampering,
-            lines=()
-            if gone
-            else list_differences(last_write.state, strip_server_managed_fields(observed_object)),
-            by=""
-            if gone
-            else find_last_foreign_field_manager(observed_object, OWN_FIELD_MANAGER_PREFIX),
-            seconds=self._clock.monotonic() - started_at,
-        )
+            if parse_resource_version(answer) != known.version and not is_own_write:
+                what = TamperingKind.DELETED if event == "DELETED" else TamperingKind.CHANGED
+                seconds = self._clock.monotonic() - began
+                self._on_repair(known.describe_repair(what, document, seconds))
+            self._remember_last_write(known.guard, answer, known, parse_resource_version(document))
 
     def stop_restoring(self) -> None:
         """Stop restoring admission objects, since another process is about to become the leader."""
@@ -424,7 +345,7 @@ class AdmissionObjectWriter:
         self,
         desired_object: AdmissionObject,
         response: JsonObject,
-        previous_write: _LastWrite | None,
+        previous_write: LastWrite | None,
         checked_resource_version: int,
     ) -> None:
         """Remember the result of a write.
@@ -438,7 +359,7 @@ class AdmissionObjectWriter:
                 _UNPROCESSABLE,
                 f"A mutating policy or webhook changes {desired_object.kind} {desired_object.name}. Remove that policy or webhook. {'; '.join(missing[:3])}",
             )
-        self._last_writes[desired_object.path] = _LastWrite.from_response(
+        self._last_writes[desired_object.path] = LastWrite.from_response(
             desired_object, response, previous_write, checked_resource_version
         )
 
@@ -470,49 +391,18 @@ class AdmissionObjectWriter:
             await self._get_if_exists(desired_object.path),
             self._last_writes.get(desired_object.path),
         )
-        answer = await self._create_or_patch(desired_object, exists=live is not None)
-        checked_version = last.version if last else _parse_resource_version(live or answer)
+        answer = await create_or_patch(self._api, desired_object, exists=live is not None)
+        checked_version = last.version if last else parse_resource_version(live or answer)
         if (
             live is not None
             and desired_object.path not in self._known
             and find_last_foreign_field_manager(live, OWN_FIELD_MANAGER_PREFIX)
             and list_missing_fields(desired_object.body, live)
         ):
-            self._on_repair(
-                self._build_tampering_repair_report(
-                    _LastWrite.from_response(desired_object, answer, last, checked_version),
-                    TamperingKind.CHANGED,
-                    live,
-                    self._clock.monotonic(),
-                )
-            )
+            written = LastWrite.from_response(desired_object, answer, last, checked_version)
+            self._on_repair(written.describe_repair(TamperingKind.CHANGED, live, seconds=0.0))
         self._known.add(desired_object.path)
         self._remember_last_write(desired_object, answer, last, checked_version)
-
-    async def _create_or_patch(
-        self, desired_object: AdmissionObject, *, exists: bool
-    ) -> JsonObject:
-        """Overwrites the object regardless of its state.
-
-        The patch has no resourceVersion, since controllers update the status concurrently.
-        """
-        for _ in range(_CONFLICT_ATTEMPTS):
-            try:
-                if exists:
-                    return await self._api.patch(
-                        desired_object.path,
-                        _build_restore_patch(desired_object),
-                        content_type="application/json-patch+json",
-                    )
-                return await self._api.create(
-                    desired_object.path.rpartition("/")[0], desired_object.body
-                )
-            except (NotFoundError, ConflictError) as error:
-                exists = isinstance(error, ConflictError)
-        raise ConflictError(
-            409,
-            f"Something changes {desired_object.kind} {desired_object.name} faster than the operator can restore it. Find it in the API server's audit log.",
-        )
 
     async def _get_if_exists(self, path: str) -> JsonObject | None:
         try:
@@ -568,48 +458,6 @@ class AdmissionObjectWriter:
             self._last_writes.clear()
             return ""
         return get_uid(role)
-
-
-def _build_restore_patch(desired_object: AdmissionObject) -> list[JsonObject]:
-    """Returns a JSON patch that sets the object to its desired state.
-
-    An `add` operation replaces any existing value.
-    """
-    metadata = {
-        "labels": desired_object.body["metadata"]["labels"],
-        "ownerReferences": desired_object.body["metadata"]["ownerReferences"],
-    }
-    parts = {
-        f"/metadata/{key}": value
-        for key, value in {**metadata, "annotations": {}, "finalizers": []}.items()
-    }
-    parts |= {
-        f"/{key}": desired_object.body[key]
-        for key in ("spec", "webhooks")
-        if key in desired_object.body
-    }
-    return [{"op": "add", "path": path, "value": value} for path, value in parts.items()]
-
-
-def strip_server_managed_fields(document: JsonObject) -> JsonObject:
-    """Return an admission object without the fields that the API server maintains."""
-    metadata = get_mapping(document, "metadata")
-    keys = ("labels", "annotations", "ownerReferences", "finalizers", "deletionTimestamp")
-    preserved = {key: metadata[key] for key in keys if metadata.get(key)}
-    return {
-        "metadata": preserved,
-        "spec": document.get("spec"),
-        "webhooks": document.get("webhooks"),
-    }
-
-
-def _parse_resource_version(document: JsonObject) -> int:
-    """Returns the resourceVersion as a number, which increases within one kind (KEP-5504).
-
-    Returns 0, which means unknown, if it is not numeric.
-    """
-    written = get_string(document, "metadata", "resourceVersion")
-    return int(written) if written.isdecimal() else 0
 
 
 def _is_owned_by_countersign(document: JsonObject) -> bool:
