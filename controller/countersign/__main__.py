@@ -88,7 +88,7 @@ Respond to an incident:
   suspend AGENT      deny all writes of an agent
   resume AGENT       allow a suspended agent to write again
   changes            list what agents created, changed and deleted
-  undo NAME          revert an agent's changes, or restore what was deleted with approval
+  undo NAME          revert an agent's changes, or restore what was deleted
   break-glass        announce an hour in which people need no approval
 
 Administer Countersign:

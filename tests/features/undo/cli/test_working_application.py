@@ -3,6 +3,7 @@
 import base64
 import gzip
 import json
+from copy import deepcopy
 from datetime import timedelta
 
 import pytest
@@ -62,6 +63,58 @@ def retain(shop, name="db-1", prefix=RELEASED_PREFIX, ago=timedelta(), stored=No
 
 def read_owners(shop, document):
     return shop.read(document)["metadata"].get("ownerReferences", [])
+
+
+# --- a tool that deletes what was just restored ---
+
+
+@pytest.fixture(params=["gone", "terminating"])
+def pruned(request, shop, monkeypatch):
+    """The kinds that a tool deletes as soon as `undo` has created them."""
+    kinds = set()
+    send = shop.send_raw_request
+
+    def send_and_prune(verb, path, document=None):
+        is_pruned = verb != "get" and (document or {}).get("kind") in kinds and STORE not in path
+        if is_pruned and verb == "replace":
+            send("get", path.partition("?")[0])  # The fake would answer 409 instead of 404.
+        answer = deepcopy(send(verb, path, document))
+        if is_pruned and verb == "create":
+            if request.param == "gone":
+                shop.delete(answer, by="")
+            else:
+                shop.update(answer, by="", metadata=TERMINATING)
+        return answer
+
+    monkeypatch.setattr(shop, "send_raw_request", send_and_prune)
+    return kinds
+
+
+def test_pvc_that_is_deleted_again_is_named_and_returns_once_the_tool_has_stopped(shop, pruned):
+    retain(shop)
+    pruned.add("PersistentVolumeClaim")
+    assert shop.undo("shop") == 1
+    assert "shop/db-1. Something deleted it again" in shop.shown
+    pruned.clear()
+    shop.objects.pop((CLAIMS, "shop", "db-1"), None)
+    assert (shop.undo("shop"), shop.get_bound_pvcs()) == (0, {"db-1": "old-db-1"})
+
+
+def test_namespace_that_is_deleted_again_is_named(shop, pruned):
+    retain(shop)
+    del shop.objects["namespaces", "", "shop"]
+    pruned.add("Namespace")
+    with pytest.raises(CountersignError, match="Fix the error above"):
+        shop.undo("shop/db-1")
+    assert "shop. Something deleted it again" in shop.shown
+
+
+def test_object_that_is_deleted_again_is_not_called_restored(shop, pruned):
+    shop.lose()
+    pruned.add("ConfigMap")
+    assert shop.undo() == 1
+    assert "shop/settings: something deleted it again" in shop.shown
+    assert "Restored " not in shop.shown
 
 
 # --- PVCs and their owners ---

@@ -26,7 +26,7 @@ If undo is interrupted, run the same command again to continue."""
 def undo_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "undo",
-        "Revert an agent's changes, or restore what was deleted with approval. The command shows its plan and asks before it changes anything.",
+        "Revert an agent's changes, or restore what was deleted. The command shows its plan and asks before it changes anything.",
         _EXAMPLES,
     )
     parser.add_argument(

@@ -12,7 +12,7 @@ from countersign.features.undo.cli.dialog import wait_until
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.live import read_live_objects
+from countersign.features.undo.cli.read.live import is_deleted, read_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_mapping, get_name, get_uid, is_terminating
@@ -57,10 +57,14 @@ def _create_namespaces(
     missing = [place for place in found if not found[place]]
     planned = {each.place: each for each in steps}
     bare = {"apiVersion": "v1", "kind": "Namespace"}
-    writer.apply(
-        [planned.get(each) or UndoStep(UndoAction.RESTORE, each, (), bare, {}) for each in missing]
-    )
+    creations = [
+        planned.get(each) or UndoStep(UndoAction.RESTORE, each, (), bare, {}) for each in missing
+    ]
+    writer.apply(creations)
     found = {**found, **read_live_objects(context.cluster, missing)}
+    for step in writer.drop_failed(creations):
+        if is_deleted(found[step.place]):
+            writer.fail(step, Cause.DELETED_AGAIN.of())
     usable = (each for each in found.values() if each and not is_terminating(each))
     uids = {get_name(each): get_uid(each) for each in usable}
     if any(name not in uids for each in plan.records for name in each.namespaces):

@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.claims import find_retaining_record, nee
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name, is_bound, may_use_claim
-from countersign.features.undo.cli.read.live import read_live_objects, read_volumes
+from countersign.features.undo.cli.read.live import is_deleted, read_live_objects, read_volumes
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_string, get_uid
 
@@ -103,11 +103,13 @@ def restore_claims(
     wait(lambda: not list_held_volumes(), "the operator has made the volumes available")
     writer.apply([each for each in claims if each.action is not UndoAction.BIND])
     wait(
-        lambda: all(map(is_bound, read_claims().values())),
+        lambda: all(is_bound(each) or is_deleted(each) for each in read_claims().values()),
         "all PVCs are bound to their original volumes",
     )
-    # A PVC that a controller has created may have got a new volume instead.
     bound = read_claims()
     for claim in writer.drop_failed(claims):
-        if get_volume_name(bound[claim.place]) != get_volume_name(claim.wanted):
+        if is_deleted(bound[claim.place]):
+            writer.fail(claim, Cause.DELETED_AGAIN.of())
+        elif get_volume_name(bound[claim.place]) != get_volume_name(claim.wanted):
+            # A controller has created the PVC first.
             writer.fail(claim, Cause.BOUND_ELSEWHERE.of())

@@ -328,6 +328,8 @@ class Writer:
                 )
             self._update(step.place, written, partial(hand_over, step))
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
+            if isinstance(error, KubectlError) and error.is_not_found:
+                return  # Reading it back reports that it is gone.
             if (owners and not get_owner_uids(written)) or is_created_paused(step):
                 self.fail(step, Cause.UNFINISHED.of(str(error)))
             else:

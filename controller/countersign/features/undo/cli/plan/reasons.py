@@ -91,6 +91,7 @@ class Cause(Enum):
     NOT_VERIFIED = (
         "you do not have permission to read it. Ask a cluster administrator to run the same command"
     )
+    DELETED_AGAIN = "something deleted it again as soon as it was restored. Stop the GitOps tool, operator or cleaner that deletes it, then run the same command again"
     STILL_EXISTS = "it still exists after its deletion. Run the same command again"
     MUTATED = "it differs from its previous version after it was written. If a controller or an admission webhook changes it, fix it there"
     STILL_DIFFERS = "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"

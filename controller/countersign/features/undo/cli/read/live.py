@@ -14,6 +14,7 @@ from countersign.kube.document import (
     get_name,
     get_namespace,
     get_string,
+    is_terminating,
     parse_json,
 )
 
@@ -35,6 +36,11 @@ class LiveObjects(NamedTuple):
 
     found: Mapping[ObjectLocation, JsonObject | None]
     errors: Mapping[ObjectLocation, str]
+
+
+def is_deleted(found: JsonObject | None) -> bool:
+    """Whether a value of `LiveObjects.found` is known to be gone or terminating."""
+    return found is not None and (not found or is_terminating(found))
 
 
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:

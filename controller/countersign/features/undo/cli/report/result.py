@@ -63,7 +63,7 @@ def _describe_gaps(gaps: Gaps) -> Iterator[str]:
     for part in gaps.metadata:
         yield f"Too large to be saved, so add it yourself before you apply any manifest: {part}"
     for claim in gaps.bare_claims:
-        yield f"An older version retained PVC {claim}, and did not save its annotations, owner or requested size. Add its annotations before you apply any manifest. Without them, Helm refuses the PVC, and a database's operator may initialise the disk again: {MANUAL}operations/undo.md#retain-volumes-always"
+        yield f"An older version retained PVC {claim}, and did not save its annotations, owner or requested size. Add its annotations before you apply any manifest. Without them, Helm refuses the PVC, and a database's operator may initialise the disk again: {MANUAL}reference/change-history.md#retained-volumes"
 
 
 def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:

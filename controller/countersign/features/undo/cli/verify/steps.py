@@ -8,7 +8,11 @@ from countersign.features.undo.cli.plan.compare import compare_with_recreated
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.live import LiveObjects, try_reading_live_objects
+from countersign.features.undo.cli.read.live import (
+    LiveObjects,
+    is_deleted,
+    try_reading_live_objects,
+)
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_uid, is_terminating
 
@@ -48,6 +52,8 @@ def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
         if get_uid(found) == get_uid(step.live) and not is_terminating(found):
             return step.skip(Cause.STILL_EXISTS.of())
         return step.take(UndoAction.NOTHING)
+    if step.recreates and is_deleted(found):
+        return step.skip(Cause.DELETED_AGAIN.of())
     after = plan_undo_step(step.changes, found)
     if after.action is UndoAction.DIFFERS and step.action is UndoAction.RESTORE:
         # It may have gained defaults.
