@@ -58,7 +58,7 @@ def _format_list(messages: Iterable[str]) -> Iterator[str]:
             groups.append([sentences])
     shown: set[str] = set()
     for first, *others in groups:
-        yield f"- {escape(' '.join(first))}"
+        yield f"- {escape(_drop_shown_ending(first, shown))}"
         shown.update(first)
         for sentences in others:
             if not shown.issuperset(sentences):
@@ -70,6 +70,12 @@ def _count_shared(one: Sequence[str], other: Sequence[str]) -> int:
     """Returns how many sentences both begin with."""
     differing = (index for index, (a, b) in enumerate(zip(one, other, strict=False)) if a != b)
     return next(differing, min(len(one), len(other)))
+
+
+def _drop_shown_ending(sentences: Sequence[str], shown: set[str]) -> str:
+    """The messages of one section often end with the same advice."""
+    last = max((index for index, each in enumerate(sentences) if each not in shown), default=0)
+    return " ".join(sentences[: last + 1])
 
 
 def _shorten(sentences: Sequence[str], shown: set[str]) -> str:

@@ -23,7 +23,7 @@ _USAGE = """\
 ## Read them with kubectl
 
 ```sh
-kubectl get countersign      # the objects of all five kinds
+kubectl get countersign      # the objects of these five kinds
 kubectl get chreq            # change requests, by their short name
 kubectl explain penv.spec    # the fields of the version that your cluster runs
 ```
@@ -78,7 +78,7 @@ def _render_overview() -> str:
     parts = (
         "# Custom resources\n",
         f"{GENERATED}\n",
-        "Countersign adds five cluster-scoped kinds in the API group `kube-countersign.dev`, version `v1alpha1`. Each has a page with an example and all its fields.\n",
+        "Countersign adds six cluster-scoped kinds in the API group `kube-countersign.dev`, version `v1alpha1`. DecisionLogSegment holds [the stored log](decision-log.md#the-stored-log). You work with the other five:\n",
         format_table(("Kind", "Short name", "What it describes", "Who creates it"), rows) + "\n",
         _USAGE,
     )
