@@ -30,9 +30,9 @@ def test_notes_show_valid_commands_that_register_two_reviewers(
         if line.startswith("  kubectl countersign ")
     ]
     assert [words[2:4] for words in commands] == [
+        ["add", "reviewer"],
+        ["add", "reviewer"],
         ["add", "agent"],
-        ["add", "reviewer"],
-        ["add", "reviewer"],
         ["doctor"],
     ]
     for words in commands:  # Each command must use only flags that exist.
@@ -152,6 +152,11 @@ def test_the_notes_say_that_secrets_are_copied_only_if_they_are(
     notes = chart.notes({**NAMED, "history": history}, namespace="guard")
     assert ("into the namespace guard-history" in notes) is is_told
     assert ("--set history.secrets=false" in notes) is is_told
+
+
+def test_notes_say_whether_everybodys_deleted_secrets_are_copied(chart: Chart) -> None:
+    assert "anybody else" not in chart.notes()
+    assert "anybody else" in chart.notes({**NAMED, "default": {"recordDeletions": "Always"}})
 
 
 def test_restricted_example_values_turn_off_copying_secrets_to_the_undo_history(

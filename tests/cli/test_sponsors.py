@@ -37,11 +37,8 @@ def test_sponsor_may_be_given_by_reviewer_name_or_username():
     assert get_sponsor_warning("alice", "bob@example.com", "Carol@example.com") == ""
 
 
-def test_sponsor_warning_has_no_suggestion_when_no_reviewer_is_registered():
-    assert (
-        get_sponsor_warning("admin", registered=0)
-        == f"These sponsors are not registered as reviewers: admin. {SPONSOR_RISK_SENTENCE}\n"
-    )
+def test_sponsor_warning_is_left_to_the_webhook_while_no_reviewer_is_registered():
+    assert get_sponsor_warning("admin", registered=0) == ""
 
 
 def test_unregistered_sponsors_of_many_agents_are_reported_in_one_sentence():

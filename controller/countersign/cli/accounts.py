@@ -94,7 +94,8 @@ def warn_of_unregistered_sponsors(
         for name in read_agent(each).sponsors
         if casefold_username(name) not in known
     ]
-    if unregistered:
+    # Without reviewers there is no spelling to compare, and the webhook's own warning is enough.
+    if unregistered and reviewers:
         near = (
             get_close_matches(casefold_username(unregistered[0]), known, n=1)
             if len(unregistered) == 1

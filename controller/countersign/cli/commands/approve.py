@@ -6,6 +6,7 @@ To approve, a reviewer must answer a prompt in a terminal. No flag can skip it. 
 kubectl and ssh-keygen instead (docs/reviewing/terminal.md).
 """
 
+import shlex
 from collections.abc import Sequence
 from datetime import datetime
 from pathlib import Path
@@ -116,7 +117,7 @@ def sign_change_requests(
     if not reviewer:
         raise CountersignError(
             f"You are authenticated as {username}, and no Reviewer has this username. Only registered reviewers can {verdict.lower()} requests.\n"
-            "Ask a platform engineer to register you. They need this username and your SSH public key (~/.ssh/id_ed25519.pub)."
+            f"A cluster administrator can register you with your SSH public key: kubectl countersign add reviewer {shlex.quote(username)} --keys id_ed25519.pub"
         )
     usable = _select_usable_keys(own.keys, get_keys_for_verdict(verdict, reviewer), now)
     if key and not usable:

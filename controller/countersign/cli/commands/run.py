@@ -6,6 +6,7 @@
 import argparse
 import json
 import os
+import shlex
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -250,7 +251,7 @@ def add_agent_credentials_for_cluster(
         yield style_yellow(warning)
     if not _is_user_sponsor(cluster, identity):
         yield style_yellow(
-            f"Its sponsor is {' and '.join(read_agent(identity).sponsors)}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {get_program_name()} add agent {agent} --sponsor YOUR_USERNAME"
+            f"Its sponsor is {' and '.join(read_agent(identity).sponsors)}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {get_program_name()} add agent {agent} --sponsor {shlex.quote(fetch_username(cluster))}"
         )
 
 

@@ -214,8 +214,9 @@ def _check_tool_authenticates_as_agent(
             f"run `{get_program_name()} autorun --off`, copy what it needs into {abbreviate_home_path(tool.file())}, then run: {_format_rerun_command(autorun_state)}",
         )
     if not is_agent_kubeconfig(named):
+        as_you = f"act as you, unless you start it with `{get_program_name()} run`"
         return ToolCoverage(
-            f"{tool.name}: not covered. Its commands {f'use {named}' if named else 'act as you'}.",
+            f"{tool.name}: not covered. Its commands {f'use {named}' if named else as_you}.",
             _format_rerun_command(autorun_state),
         )
     config = read_file_if_exists(Path(named))

@@ -1,5 +1,6 @@
 """Entries can be forged: none gets a grant past the second question, and none stops the others."""
 
+import shlex
 from datetime import datetime
 
 import pytest
@@ -292,3 +293,19 @@ def test_workload_is_not_started_while_its_pvc_is_still_terminating(shop):
     shop.delete(shop.create(build("Deployment", "db", spec={"template": {"spec": pod}})))
     assert (shop.undo(privileged=True), shop.calls) == (1, [])
     assert "It would start without the data of PVC shop/data" in shop.shown
+
+
+@pytest.mark.parametrize(
+    "binding",
+    [
+        build_binding(),
+        build_binding("team:a; b"),
+        build_binding(namespace="", kind="ClusterRoleBinding"),
+    ],
+)
+def test_second_question_names_a_command_that_shows_the_privileged_object(shop, binding):
+    shop.delete(shop.create(binding))
+    with pytest.raises(CountersignError, match="--privileged"):
+        shop.undo()
+    name, *flags = shlex.split(shop.shown.rpartition(" changes ")[2])
+    assert "roleRef" in shop.changes(name, namespace="".join(flags[1:]))

@@ -1,5 +1,6 @@
 """Asks the user, and skips the steps that they decline. `--yes` answers only the first question."""
 
+import shlex
 from datetime import datetime
 
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
@@ -15,11 +16,12 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.history import LABEL_RUN
 from countersign.features.undo.cli.read.live import read_live_objects
 from countersign.features.undo.cli.select.selection import Selection, Subject
-from countersign.features.undo.history.entry import CREATE
+from countersign.features.undo.history.entry import CREATE, ObjectLocation
 from countersign.kube.document import JsonObject, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time
 from countersign.presentation.change_requests import format_short_duration
+from countersign.presentation.printable import sanitize_line
 
 
 def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
@@ -44,7 +46,7 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
         style_yellow(
             f"This undo would use your permissions to write privileged objects: {listed}."
         ),
-        f"\nAn agent could have forged their history entries. Review each one first: {get_program_name()} changes KIND/NAME -n NAMESPACE",
+        f"\nAn agent could have forged their history entries. Review each one first, beginning with: {_format_review_command(next(iter(found)))}",
     )
     question = "Have you checked that their previous versions are legitimate, and do you want to write them?"
     try:
@@ -55,6 +57,13 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
             raise
         return plan._replace(steps=steps)
     return plan
+
+
+def _format_review_command(place: ObjectLocation) -> str:
+    words = [f"{place.qualified_resource}/{place.name}"]
+    if place.namespace:
+        words += ["-n", place.namespace]
+    return sanitize_line(f"{get_program_name()} changes {shlex.join(words)}")
 
 
 def _confirm_recreated_namespaces(context: Context, plan: Plan) -> Plan:
