@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
@@ -112,6 +113,8 @@ def survives_uninstall(thing: str) -> bool:
             f"clusterroles.rbac.authorization.k8s.io /countersign-agent{part}"
             for part in ("", "-builtin", "-secrets")
         }
+        # `add agent -n` creates this role and its binding, not the chart.
+        or fnmatchcase(thing, "clusterrole* /countersign-agent-*-namespaces")
     )
 
 
