@@ -117,6 +117,15 @@ def test_object_that_is_deleted_again_is_not_called_restored(shop, pruned):
     assert "Restored " not in shop.shown
 
 
+def test_object_that_cannot_get_its_owner_back_fails_even_if_the_answer_is_404(shop):
+    owner = shop.create(DATABASE)
+    shop.delete(shop.create(build("ConfigMap", "owned", metadata=owned_by(owner))))
+    shop.delete(owner)
+    shop.errors["replace", "/configmaps/owned"] = "Error from server (NotFound): no such owner"
+    assert shop.undo(privileged=True) == 1
+    assert "its controller will not manage it yet" in shop.shown
+
+
 # --- PVCs and their owners ---
 
 

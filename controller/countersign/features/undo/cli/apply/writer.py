@@ -328,11 +328,10 @@ class Writer:
                 )
             self._update(step.place, written, partial(hand_over, step))
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
-            if isinstance(error, KubectlError) and error.is_not_found:
-                return  # Reading it back reports that it is gone.
+            is_gone = isinstance(error, KubectlError) and error.is_not_found
             if (owners and not get_owner_uids(written)) or is_created_paused(step):
                 self.fail(step, Cause.UNFINISHED.of(str(error)))
-            else:
+            elif not is_gone:  # Reading it back reports that.
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
                 self._terminal.print_line(style_yellow(warning), f" {error}")
 
