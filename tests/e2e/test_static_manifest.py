@@ -65,9 +65,11 @@ def test_operator_can_add_and_remove_policies_under_the_static_manifest(cluster)
 
 
 def test_uninstall_and_reinstall_work_under_the_static_manifest(cluster):
-    _life.uninstall(cluster)
-    assert not cluster.guards()
-    _life.install(cluster)
+    try:
+        _life.uninstall(cluster)
+        assert not cluster.guards()
+    finally:
+        _life.install(cluster)
     assert cluster.guards()
 
 

@@ -492,6 +492,10 @@ def test_operator_recreates_a_deleted_crd(cluster):
         return cluster.sign_and_submit(request).ok
 
     waiting.until(try_approval, "signatures were to be taken again")
-    # The operator must first watch Approvals again.
+    # Both processes must first watch Approvals again, each after its own backoff.
     cluster.wait_for(request, "Approved")
+    waiting.until(
+        lambda: cluster.delete_namespace("kiro", name, dry_run=True).ok,
+        "the webhook was to see the Approval",
+    )
     cluster.delete_namespace("kiro", name).passed()
