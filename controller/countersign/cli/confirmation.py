@@ -18,8 +18,14 @@ def prompt_user(terminal: Terminal, question: str, non_interactive_flag: str) ->
         ) from None
 
 
-def require_confirmation(terminal: Terminal, question: str, non_interactive_flag: str) -> None:
-    """Raises CountersignError unless the user answers yes."""
+def require_confirmation(
+    terminal: Terminal,
+    question: str,
+    non_interactive_flag: str,
+    *,
+    outcome: str = "Nothing was changed.",
+) -> None:
+    """Raises CountersignError unless the user answers yes. `outcome` says what then holds."""
     answer = prompt_user(terminal, f"{question} [y/N] ", non_interactive_flag)
     if answer.lower() not in ("y", "yes"):
-        raise CountersignError("Cancelled. Nothing was changed.")
+        raise CountersignError(f"Cancelled. {outcome}")

@@ -117,7 +117,8 @@ def sign_change_requests(
     if not reviewer:
         raise CountersignError(
             f"You are authenticated as {username}, and no Reviewer has this username. Only registered reviewers can {verdict.lower()} requests.\n"
-            f"A cluster administrator can register you with your SSH public key: kubectl countersign add reviewer {shlex.quote(username)} --keys id_ed25519.pub"
+            f"A cluster administrator can register you with your SSH public key: kubectl countersign add reviewer NAME --username {shlex.quote(username)} --keys id_ed25519.pub\n"
+            "If you already have a Reviewer, NAME must be its name, so that you count as one person."
         )
     usable = _select_usable_keys(own.keys, get_keys_for_verdict(verdict, reviewer), now)
     if key and not usable:

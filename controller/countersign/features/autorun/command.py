@@ -379,6 +379,9 @@ def _confirm_and_apply(file_changes: FileChangePlan, terminal: Terminal, *, yes:
                 "  ", {"+": style_green, "-": style_red}.get(line[0], style_dim)(line)
             )
     if not yes:
-        require_confirmation(terminal, "Change these files?", "--yes")
+        # --new may have registered the agent by now.
+        require_confirmation(
+            terminal, "Change these files?", "--yes", outcome="No file was changed."
+        )
     file_changes.apply_changes()
     return True

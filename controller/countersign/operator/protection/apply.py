@@ -387,6 +387,7 @@ class AdmissionObjectWriter:
         On this process's first write, report any tampering that happened while no operator was
         watching.
         """
+        began = self._clock.monotonic()
         live, last = (
             await self._get_if_exists(desired_object.path),
             self._last_writes.get(desired_object.path),
@@ -400,7 +401,8 @@ class AdmissionObjectWriter:
             and list_missing_fields(desired_object.body, live)
         ):
             written = LastWrite.from_response(desired_object, answer, last, checked_version)
-            self._on_repair(written.describe_repair(TamperingKind.CHANGED, live, seconds=0.0))
+            seconds = self._clock.monotonic() - began
+            self._on_repair(written.describe_repair(TamperingKind.CHANGED, live, seconds))
         self._known.add(desired_object.path)
         self._remember_last_write(desired_object, answer, last, checked_version)
 

@@ -2,11 +2,7 @@
 
 from dataclasses import dataclass
 
-from countersign.kube.document import (
-    JsonObject,
-    get_mapping,
-    get_string,
-)
+from countersign.kube.document import JsonObject, get_mapping, get_string
 from countersign.operator.protection.diff import (
     OWN_FIELD_MANAGER_PREFIX,
     Repair,
@@ -14,9 +10,7 @@ from countersign.operator.protection.diff import (
     find_last_foreign_field_manager,
     list_differences,
 )
-from countersign.policies.objects import (
-    AdmissionObject,
-)
+from countersign.policies.objects import AdmissionObject
 
 
 @dataclass(frozen=True, slots=True)

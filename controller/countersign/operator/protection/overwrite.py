@@ -3,12 +3,8 @@
 from typing import Final
 
 from countersign.kube.api import Api, ConflictError, NotFoundError
-from countersign.kube.document import (
-    JsonObject,
-)
-from countersign.policies.objects import (
-    AdmissionObject,
-)
+from countersign.kube.document import JsonObject
+from countersign.policies.objects import AdmissionObject
 
 _CONFLICT_ATTEMPTS: Final = 5
 
