@@ -22,7 +22,7 @@ CORRECTED = {
     # 0.
     "wait for a name that returns": {"code": 0, "output": "sent\nsent\n"},
 }
-"""Corrections of a release's wrong results. Each has a row in docs/reference/earlier-commits.md."""
+"""Corrections of a release's wrong results. Each has been announced in CHANGELOG.md."""
 _NOT_YET_OFFERED = frozenset(
     ("588f86bd", name)
     for name in (

@@ -1,4 +1,4 @@
-"""Tests version skew: the commands that docs/reference/earlier-commits.md requires before a rollback, and a plugin
+"""Tests version skew: the commands that docs/installation/upgrade.md requires before a rollback, and a plugin
 that knows more fields than the cluster.
 """
 
@@ -57,7 +57,13 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         own.send_with_approval(
             lambda: own.patch("alice", path("reviewers", "alice"), keys)
         ).passed()
-        newer = {"protect": "Data", "peopleConfirm": True, "keepDeleted": "24h"}
+        newer = {
+            "protect": "Data",
+            "peopleConfirm": True,
+            "keepDeleted": "24h",
+            "retainVolumes": "OnApproval",
+            "recordDeletions": "OnApproval",
+        }
         own.api.create(ENVIRONMENTS, environment("prod", "prod", "People", **newer))
         own.api.create(ENVIRONMENTS, environment("earlier", "earlier", "People"))
         notes = _life.run_helm_on_release(own, "alice", "upgrade", CHART, "--reuse-values").stdout
@@ -66,7 +72,7 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
         own.api.patch(path("agentidentities", "kiro"), {"spec": {"shared": False}})
         _life.run_documented_commands(
-            own, "alice", "docs/reference/earlier-commits.md", section="Prepare a rollback"
+            own, "alice", "docs/installation/upgrade.md", section="Steps for particular versions"
         )
         assert "shared" not in own.api.get(path("agentidentities", "kiro"))["spec"]
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]

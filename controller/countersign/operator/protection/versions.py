@@ -1,6 +1,6 @@
 """Detects whether an older version's webhook pods or webhook configuration are still in use.
 
-It also detects a rollback to them (docs/reference/earlier-commits.md).
+It also detects a rollback to them (docs/installation/upgrade.md).
 """
 
 from contextlib import suppress
