@@ -155,6 +155,28 @@ def test_cascade_is_charged_to_whoever_began_it(link, is_by_agent):
     assert [(each.name, root.name) for each, root in evicted] == [("large", "root")]
 
 
+def build_deletion_in(namespace, number, by="argo", size=50_000):
+    name = f"{namespace}-{number}"
+    place = ObjectLocation("", "v1", "configmaps", namespace, name)
+    return build_entry(name, by, number, place=place, size=size)
+
+
+@pytest.mark.parametrize("busy", [["b"], ["b", "c", "d"]], ids=str)
+def test_tenants_of_one_account_do_not_evict_each_other(busy):
+    entries = [build_deletion_in("a", 0, size=10), build_deletion_in("b", 0, "alice", 100_000)]
+    entries += [build_deletion_in(name, number) for name in busy for number in range(1, 9)]
+    evicted = [entry for entry, _ in select_always_recorded_to_evict(entries, MIB)]
+    assert {(each.username, each.place.namespace) for each in evicted} == {
+        ("argo", name) for name in busy
+    }
+    assert evicted[0].name.endswith("-1")
+
+
+def test_of_equal_namespaces_the_oldest_is_evicted():
+    entries = [build_deletion_in(f"preview-{number}", number) for number in range(6)]
+    assert [each for each, _ in select_always_recorded_to_evict(entries, MIB)] == entries[:1]
+
+
 @pytest.mark.parametrize(
     ("by", "second", "link", "is_effect"),
     [

@@ -166,7 +166,10 @@ def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(kept, 
     left = {each.entry.place.name for each in kept.changes() if each.entry.operation != "CREATE"}
     assert left & {"key", "theirs", "0", "69"} == {"key", "theirs", "69"}
     evicted = HistoryStore(kept).read_eviction_times()
-    assert {pool: list(agents) for pool, agents in evicted.items()} == {flood: ["kiro"]}
+    assert {pool: list(agents) for pool, agents in evicted.items()} == {
+        flood: ["kiro"],
+        "namespaces": ["payments/kiro"],
+    }
     assert prune_history(kept, 7 * DAY) == {}
 
 

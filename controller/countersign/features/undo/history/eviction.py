@@ -7,13 +7,18 @@ but are never evicted (shares.py).
 
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Final, NamedTuple
 
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import ALWAYS, CONNECT, DELETE, HistoryEntry
+from countersign.kube.document import JsonObject, get_string_map
 
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
 CONNECTIONS: Final = "connections"
+BY_NAMESPACE: Final = "namespaces"
+"""Not a pool. Under this name, `REACH` has the times of DELETIONS and UPDATES for each namespace."""
 _POOL_SHARES: Final[Mapping[str, float]] = {
     SIGNED: 1 / 4,
     DELETIONS: 1 / 4,
@@ -32,6 +37,15 @@ MAX_ENTRIES: Final = 20_000
 Many controllers cache every ConfigMap or Secret of the cluster, and each one costs them memory.
 """
 _LARGE_ENTRY_BYTES: Final = 16 * 1024
+
+
+class Eviction(NamedTuple):
+    """One time in `REACH`. `namespace` is "" in the pools that do not distinguish namespaces."""
+
+    pool: str
+    namespace: str
+    user: str
+    newest: datetime
 
 
 def compute_entry_storage_cost(entry: HistoryEntry, history_max_bytes: int) -> int:
@@ -123,8 +137,9 @@ def select_always_recorded_to_evict(
 ) -> Iterator[tuple[HistoryEntry, HistoryEntry]]:
     """Yield the entries of `recordDeletions: Always` to evict, each with the root of its cascade.
 
-    A cascade counts for whoever began it. The largest user loses its oldest cascade first, so one
-    time for each user and namespace says which deletions are incomplete (`build_eviction_key`).
+    A cascade counts for whoever began it. The largest user loses first, in the namespace where it
+    uses most, since the tenants of a GitOps tool share its account. The oldest cascade there goes
+    first, so one time for each user and namespace says which deletions are incomplete.
     """
     pool = [each for each in entries if each.always]
     costs = {each.name: compute_entry_storage_cost(each, max_bytes) for each in pool}
@@ -148,19 +163,41 @@ def select_always_recorded_to_evict(
             -each.size,
         )
     )
-    queues: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
-    taken = Counter[str]()
+    queues: defaultdict[tuple[str, str], list[HistoryEntry]] = defaultdict(list)
+    by_user = Counter[str]()
+    by_namespace: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for entry in reversed(pool):
-        queues[roots[entry.name].author].append(entry)
-        taken[roots[entry.name].author] += costs[entry.name]
+        user = roots[entry.name].author
+        namespace = roots[entry.name].place.effective_namespace
+        queues[user, namespace].append(entry)
+        by_user[user] += costs[entry.name]
+        by_namespace[user][namespace] += costs[entry.name]
     while over > 0:
-        whose = max(taken, key=taken.__getitem__)
-        entry = queues[whose].pop()
-        taken[whose] -= costs[entry.name]
+        user = max(by_user, key=by_user.__getitem__)
+        # Of equal namespaces, `max` takes the first, which must be the one that was used longest ago.
+        namespace = max(reversed(by_namespace[user]), key=by_namespace[user].__getitem__)
+        entry = queues[user, namespace].pop()
+        by_user[user] -= costs[entry.name]
+        by_namespace[user][namespace] -= costs[entry.name]
         over -= costs[entry.name]
         yield entry, roots[entry.name]
 
 
 def build_eviction_key(namespace: str, username: str) -> str:
-    """Under this key, `REACH` has the start of the newest cascade that has lost an entry."""
+    """Under this key, `REACH` has the time of the newest change or cascade that lost an entry."""
     return f"{namespace}/{username.casefold()}"
+
+
+def parse_evictions(reach: JsonObject) -> list[Eviction]:
+    """Leaves out approved deletions, since `undo` names each object that these have lost."""
+    evictions = []
+    for pool in (DELETIONS, UPDATES, BY_NAMESPACE, ALWAYS):
+        for key, time in get_string_map(reach, pool).items():
+            namespace = ""
+            user = key
+            if pool in (BY_NAMESPACE, ALWAYS):
+                namespace, _, user = key.partition("/")
+            with suppress(ValueError, OverflowError):
+                newest = datetime.fromisoformat(time).astimezone(UTC)
+                evictions.append(Eviction(pool, namespace, user, newest))
+    return [eviction for eviction in evictions if eviction.user]

@@ -28,7 +28,10 @@ from countersign.features.undo.history.entry import (
     parse_history_entry,
 )
 from countersign.features.undo.history.eviction import (
+    BY_NAMESPACE,
+    DELETIONS,
     SIGNED,
+    UPDATES,
     build_eviction_key,
     select_always_recorded_to_evict,
     select_history_entries_to_evict,
@@ -165,6 +168,10 @@ class HistoryPruneReconciler:
             )
         )
         times = [(pool, entry.author, render_time(entry.at)) for entry, pool in pushed]
+        for entry, pool in pushed:
+            if pool in (DELETIONS, UPDATES):
+                key = build_eviction_key(entry.place.effective_namespace, entry.author)
+                times.append((BY_NAMESPACE, key, render_time_microseconds(entry.at)))
         unexpired = [entry for entry, _ in current]
         for entry, root in select_always_recorded_to_evict(unexpired, self._size):
             pushed.append((entry, ALWAYS))

@@ -21,14 +21,11 @@ from countersign.features.undo.cli.select.deletions import (
 )
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, HistoryEntry
-from countersign.features.undo.history.eviction import DELETIONS, UPDATES
 from countersign.features.undo.history.evidence import (
     RecordedChange,
     select_changes_persisted_by_api_server,
 )
-from countersign.kube.document import get_string
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
 
 
@@ -58,27 +55,7 @@ def select_changes(context: Context, history_filter: HistoryFilter) -> Selection
     changes = list({(each.entry.name, each.entry.place): each for each in changes}.values())
     if not context.options.created:
         changes = _keep_created_targets(changes, records)
-    evicted = _find_evicted_authors(context, history_filter, chosen)
-    return Selection(Subject.CHANGES, changes, records, unfinished, evicted=evicted)
-
-
-def _find_evicted_authors(
-    context: Context, wanted: HistoryFilter, changes: Sequence[RecordedChange]
-) -> list[str]:
-    """Those who made more changes in the selected period, which the history has evicted.
-
-    It does not know the names or namespaces of those, so a narrower selection may be whole.
-    """
-    if wanted.names or wanted.namespace or not changes:
-        return []
-    times = context.history.read_eviction_times()
-    authors = set()
-    for entry in (each.entry for each in changes if each.selected):
-        since = wanted.since or context.now - (entry.until - entry.at)
-        newest = max(get_string(times, pool, entry.author) for pool in (DELETIONS, UPDATES))
-        if newest >= render_time(since):
-            authors.add(entry.author)
-    return sorted(authors)
+    return Selection(Subject.CHANGES, changes, records, unfinished)
 
 
 def _load_matching_changes(context: Context, wanted: HistoryFilter) -> list[RecordedChange]:

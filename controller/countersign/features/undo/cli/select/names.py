@@ -9,6 +9,7 @@ from countersign.features.undo.cli.select.advice import (
 from countersign.features.undo.cli.select.changes import select_changes
 from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_deletion
 from countersign.features.undo.cli.select.disks import select_disks
+from countersign.features.undo.cli.select.evictions import explain_unknown_name, find_evicted_users
 from countersign.features.undo.cli.select.recorded import add_recorded, select_recorded_by_name
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.kube.errors import CountersignError
@@ -16,6 +17,16 @@ from countersign.kube.errors import CountersignError
 
 def select(context: Context, history_filter: HistoryFilter) -> Selection:
     """Raises CountersignError."""
+    try:
+        selection = _select_from_any_source(context, history_filter)
+    except UnknownNameError as error:
+        if eviction := explain_unknown_name(context, history_filter):
+            raise UnknownNameError(f"{error}\n{eviction}") from None
+        raise
+    return selection._replace(evicted=find_evicted_users(context, history_filter, selection))
+
+
+def _select_from_any_source(context: Context, history_filter: HistoryFilter) -> Selection:
     if len(history_filter.names) != 1 or history_filter.by or history_filter.since:
         return add_recorded(context, history_filter, select_changes(context, history_filter))
     if recorded := select_recorded_by_name(context, history_filter):
@@ -39,7 +50,7 @@ def _select_by_name(context: Context, history_filter: HistoryFilter) -> Selectio
         selection = select_changes(context, history_filter)
     except UnknownNameError:
         if advice := describe_contents_of_namespace(context.history, records, name):
-            raise CountersignError(
+            raise UnknownNameError(
                 f"There is no deletion of a namespace {name} to undo. {advice}"
             ) from None
         raise

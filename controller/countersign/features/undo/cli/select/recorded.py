@@ -5,7 +5,6 @@ and time together, or because a selected deletion caused it.
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime
 from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
@@ -31,20 +30,18 @@ from countersign.features.undo.cli.read.records import (
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import (
-    ALWAYS,
     CREATE,
     DELETE,
     UPDATE,
     HistoryEntry,
     ObjectLocation,
 )
-from countersign.features.undo.history.eviction import build_eviction_key
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
-from countersign.kube.document import JsonObject, get_string, get_uid, is_terminating
+from countersign.kube.document import JsonObject, get_uid, is_terminating
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import format_time, render_time_microseconds
+from countersign.kube.times import format_time
 
 _NOTHING: Final = Selection(Subject.CHANGES, (), ())
 
@@ -60,10 +57,8 @@ def select_recorded_by_name(context: Context, wanted: HistoryFilter) -> Selectio
     if not named:
         return None
     last = named[-1]
-    since = last.at
     causes = list_deleted_just_before(last, named)
     if last.place.qualified_resource == "namespaces":
-        since -= LONGEST_PRUNE
         causes = list_deleted_just_before(last, cascades.roots)
     is_gone = not try_reading_live_objects(context.cluster, [last.place]).found[last.place]
     if not any(each.always for each in cascades.expand(causes)):
@@ -87,11 +82,7 @@ def select_recorded_by_name(context: Context, wanted: HistoryFilter) -> Selectio
     if is_gone:  # What an earlier undo restored has gone with it.
         changes = [each._replace(undone=False) for each in selection.changes]
         selection = selection._replace(changes=changes)
-    starts = [_get_start(each) for each in causes]
-    starts.append((last.place.effective_namespace, last.username, since))
-    if cascades.has_effects(last):  # Its effects count for whoever began the whole cascade.
-        starts += [_get_start(each) for each in cascades.roots if last in cascades.expand([each])]
-    return selection._replace(evicted=_find_evictions(context, starts))
+    return selection
 
 
 def _find_namespace_to_read(context: Context, wanted: HistoryFilter) -> str | None:
@@ -135,21 +126,15 @@ def add_recorded(context: Context, wanted: HistoryFilter, selection: Selection) 
     by_whom = {(each.uid, each.username) for each in deleted}
     deletions = cascades.deletions.values()
     causes = [each for each in deletions if (each.uid, each.username) in by_whom]
-    # An approved namespace has all its contents in its own part of the history.
-    whole = {each.target_uid for each in selection.records if each.is_namespace}
-    starts = [
-        _get_start(each) for each in causes if whole.isdisjoint((each.uid, each.namespace_uid))
-    ]
     matching = [each for each in deletions if each.always and wanted.matches_entry(each)]
     if wanted.by and wanted.namespace and wanted.since:
         causes += matching
-        starts.append((wanted.namespace, wanted.by, wanted.since))
     elif wanted.by and matching:
         hint = f"The history has deletions by {wanted.by} that are selected only if you give both -n NAMESPACE and --since TIME. `{get_program_name()} undo` lists them."
         context.terminal.print_line(style_yellow(hint))
     if any(each.always for each in cascades.expand(causes)):
         selection = _add_cascades(context, selection, cascades, causes, namespace)
-    return selection._replace(evicted=[*selection.evicted, *_find_evictions(context, starts)])
+    return selection
 
 
 def _add_cascades(
@@ -276,18 +261,3 @@ def _has_default_account(entries: Sequence[HistoryEntry]) -> bool:
     return ("serviceaccounts", "default") in {
         (each.place.resource, each.place.name) for each in entries
     }
-
-
-def _get_start(cause: HistoryEntry) -> tuple[str, str, datetime]:
-    return cause.place.effective_namespace, cause.username, cause.at
-
-
-def _find_evictions(context: Context, starts: Sequence[tuple[str, str, datetime]]) -> list[str]:
-    """Each start is a namespace, a user, and the time since which their deletions are meant."""
-    times = context.history.read_eviction_times()
-    users = set()
-    for namespace, username, since in starts:
-        newest = get_string(times, ALWAYS, build_eviction_key(namespace, username))
-        if newest >= render_time_microseconds(since):
-            users.add(username)
-    return sorted(users)

@@ -1,0 +1,130 @@
+"""Finds out whether the history has evicted a part of what the user has selected.
+
+An evicted entry leaves only a time in the ConfigMap `REACH`. Every selection is compared with those
+times here, also one of which no entry is left.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from countersign.api.types import DEFAULT_KEEP_DELETED
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.read.history import HistoryFilter
+from countersign.features.undo.cli.read.recorded import LONGEST_PRUNE
+from countersign.features.undo.cli.select.selection import Selection
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import ALWAYS, CREATE, DELETE, HistoryEntry
+from countersign.features.undo.history.eviction import (
+    BY_NAMESPACE,
+    DELETIONS,
+    UPDATES,
+    parse_evictions,
+)
+
+# A volume is released only once its pods have stopped.
+_LONGEST_RELEASE: Final = timedelta(hours=1)
+
+
+class _Period(NamedTuple):
+    """The entries of a pool that a selection means. An empty `user` means everybody."""
+
+    pool: str
+    namespace: str
+    user: str
+    since: datetime
+
+
+def find_evicted_users(context: Context, wanted: HistoryFilter, selection: Selection) -> list[str]:
+    """The users of whose selected changes a part may be evicted. Raises KubectlError."""
+    periods = [
+        *_list_filtered_periods(context, wanted, selection),
+        *_list_cascade_periods(context.history.listed_entries, selection),
+        *_list_periods_of_disks(wanted, selection),
+    ]
+    return _match_periods(context, periods)
+
+
+def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
+    """A sentence if the history may have evicted what the names mean, or else ""."""
+    since = wanted.since or context.now - DEFAULT_KEEP_DELETED
+    periods = []
+    for name in wanted.names:
+        namespace = wanted.namespace or name.partition("/")[0]
+        periods += [_Period(pool, namespace, "", since) for pool in (ALWAYS, BY_NAMESPACE)]
+    users = _match_periods(context, periods)
+    if not users:
+        return ""
+    return f"The history was full, and has evicted copies of what {', '.join(users)} deleted or changed in that namespace. If this was one of them, restore it from your own manifests or backups."
+
+
+def _list_filtered_periods(
+    context: Context, wanted: HistoryFilter, selection: Selection
+) -> Iterator[_Period]:
+    """What `--by`, `--since` and `-n` select."""
+    if wanted.names:
+        return
+    selected = [change.entry for change in selection.changes if change.selected]
+    spans = [entry.until - entry.at for entry in selected]
+    since = wanted.since or context.now - max(spans, default=DEFAULT_KEEP_DELETED)
+    # `--by` may give an agent's username, but the times are stored under the agent's name.
+    users = {wanted.by, *(entry.author for entry in selected if entry.author)}
+    for user in users:
+        if wanted.namespace:
+            yield _Period(BY_NAMESPACE, wanted.namespace, user, since)
+        else:
+            yield _Period(DELETIONS, "", user, since)
+            yield _Period(UPDATES, "", user, since)
+    if wanted.by and wanted.namespace and wanted.since:
+        yield _Period(ALWAYS, wanted.namespace, wanted.by, wanted.since)
+
+
+def _list_cascade_periods(
+    listed: Sequence[HistoryEntry], selection: Selection
+) -> Iterator[_Period]:
+    """What went with the selected deletions. It counts for whoever began the whole cascade."""
+    selected = [change.entry for change in selection.changes if change.selected]
+    # An approved namespace has all its contents in its own part of the history.
+    approved = {
+        record.target_uid for record in selection.records if record.is_namespace and record.scope
+    }
+    deleted = {
+        entry.uid
+        for entry in selected
+        if entry.operation == DELETE and approved.isdisjoint((entry.uid, entry.namespace_uid))
+    }
+    deleted -= {entry.uid for entry in selected if entry.operation == CREATE}
+    cascades = Cascades([*listed, *selected])
+    for root in cascades.roots:
+        causes = filter(cascades.has_effects, cascades.expand([root]))
+        if not root.author or deleted.isdisjoint(cause.uid for cause in (root, *causes)):
+            continue
+        since = root.at
+        if root.place.qualified_resource == "namespaces":
+            since -= LONGEST_PRUNE
+        yield _Period(ALWAYS, root.place.effective_namespace, root.username, since)
+
+
+def _list_periods_of_disks(wanted: HistoryFilter, selection: Selection) -> Iterator[_Period]:
+    """If only disks are left of a namespace that the user names, its deleter is unknown."""
+    if any(change.selected and not change.is_from_operator for change in selection.changes):
+        return
+    for record in selection.records:
+        for namespace in set(record.namespaces).intersection(wanted.names):
+            yield _Period(ALWAYS, namespace, "", record.approved - _LONGEST_RELEASE)
+
+
+def _match_periods(context: Context, periods: Iterable[_Period]) -> list[str]:
+    starts: dict[tuple[str, str, str], datetime] = {}
+    for period in periods:
+        key = (period.pool, period.namespace, period.user.casefold())
+        starts[key] = min(period.since, starts.get(key, period.since))
+    if not (starts and context.history.namespace):
+        return []
+    users = set()
+    for eviction in parse_evictions(context.history.read_eviction_times()):
+        for user in (eviction.user.casefold(), ""):
+            since = starts.get((eviction.pool, eviction.namespace, user))
+            if since and eviction.newest >= since:
+                users.add(eviction.user)
+    return sorted(users)

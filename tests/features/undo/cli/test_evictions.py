@@ -1,0 +1,88 @@
+"""Every way of selecting reports an eviction, also if no entry is left."""
+
+import json
+
+import pytest
+
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import render_time_microseconds
+from tests.features.undo.cli._history import STORE, HistoryCluster, build
+from tests.features.undo.cli.test_always_recorded import PRUNE, create, delete, delete_namespace
+from tests.features.undo.cli.test_released_volumes import Cluster
+from tests.features.undo.history._recorded import COLLECTOR
+from tests.support.objects import HOUR, KIRO, NOW
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    return HistoryCluster(monkeypatch)
+
+
+def evict(cluster, pool, key, at=NOW + HOUR):
+    reach = json.dumps({pool: {key: render_time_microseconds(at)}})
+    cluster.put(build("ConfigMap", "reach", STORE, data={"reach": reach}))
+
+
+@pytest.mark.parametrize(
+    ("pool", "key", "choice", "status"),
+    [
+        ("always", "shop/argo", PRUNE, 1),
+        ("always", "bank/argo", PRUNE, 0),
+        ("always", "shop/flux", PRUNE, 0),
+        ("always", "shop/argo", {**PRUNE, "since": NOW + 2 * HOUR}, 0),
+        ("always", "shop/argo", {"namespace": "shop"}, 0),
+        ("namespaces", "shop/kiro", {"namespace": "shop"}, 1),
+        ("namespaces", "shop/kiro", {"namespace": "shop", "by": "Kiro"}, 1),
+        ("namespaces", "shop/kiro", {"namespace": "shop", "by": "codex"}, 0),
+        ("namespaces", "bank/kiro", {"namespace": "shop"}, 0),
+        ("deletions", "kiro", {"by": "kiro"}, 1),
+        ("updates", "kiro", {"by": "", "since": NOW}, 1),
+        ("updates", "kiro", {"by": "codex"}, 0),
+    ],
+)
+def test_filter_of_which_no_entry_is_left(cluster, pool, key, choice, status):
+    evict(cluster, pool, key)
+    assert (cluster.undo(**choice), "evicted" in cluster.shown) == (status, bool(status))
+
+
+def test_agent_that_is_selected_by_its_username(cluster):
+    cluster.lose()
+    evict(cluster, "namespaces", "shop/kiro")
+    assert cluster.undo(by=KIRO, namespace="shop") == 1
+
+
+@pytest.mark.parametrize(("name", "is_named"), [("shop", True), ("shop/key", True), ("b", False)])
+def test_name_of_which_no_entry_is_left(cluster, name, is_named):
+    evict(cluster, "always", "shop/argo")
+    with pytest.raises(CountersignError) as raised:
+        cluster.undo(name)
+    assert ("evicted copies of what argo" in str(raised.value)) == is_named
+
+
+@pytest.mark.parametrize(("name", "status"), [("shop/owner", 1), ("shop/key", 0)])
+def test_part_of_a_cascade_is_incomplete_only_if_something_went_with_it(cluster, name, status):
+    root = create(cluster, "root")
+    owner = create(cluster, "owner", owner=root)
+    key = create(cluster, "key", owner=owner)
+    delete(cluster, root)
+    delete(cluster, owner, COLLECTOR)
+    delete(cluster, key, COLLECTOR)
+    evict(cluster, "always", "shop/argo")
+    cluster.undo(name)
+    assert ("evicted" in cluster.shown) == bool(status)
+
+
+def test_another_users_eviction_leaves_a_namespace_whole(cluster):
+    delete_namespace(cluster)
+    evict(cluster, "always", "shop/operator")
+    assert cluster.undo("shop") == 0
+
+
+@pytest.mark.parametrize(("name", "status"), [("shop", 1), ("shop/data-0", 0)])
+def test_namespace_of_which_only_a_disk_is_left(monkeypatch, name, status):
+    cluster = Cluster(monkeypatch)
+    cluster.put(build("ClusterRoleBinding", STORE, "", subjects=[{"namespace": "countersign"}]))
+    volume = cluster.add_released_disk()
+    evict(cluster, "always", "shop/argo")
+    assert (cluster.undo(name, yes=True), "evicted" in cluster.shown) == (status, bool(status))
+    assert cluster.get_bound_pvcs() == {"data-0": volume}
