@@ -30,8 +30,10 @@ from tests.jailbreak._attack import Answer, Attack, Profile
 from tests.support import daily, jobs
 
 _SEVERITIES = ("critical", "warning", "info")
-RESULTS = {
-    (Answer.BLOCKED, Profile.STANDARD): "Blocked in every installation",
+BLOCKED_BY_DEFAULT = "Blocked with the default settings"
+_BLOCKED_BY_SETTING = "Blocked only with a setting"
+_RESULTS = {
+    (Answer.BLOCKED, Profile.STANDARD): BLOCKED_BY_DEFAULT,
     (Answer.BLOCKED, Profile.HARDENED): "Blocked by the hardened profile",
     (Answer.BLOCKED, Profile.AUTHORIZER): "Blocked by the authorizer",
     (Answer.BLOCKED, Profile.STATIC): "Blocked by the static manifest",
@@ -62,25 +64,34 @@ def load_attacks() -> dict[str, Attack]:
     return dict(sorted(found.items(), key=lambda each: each[1].number))
 
 
+def classify_attack(attack: Attack) -> str:
+    """Returns the heading under which the manual lists the attack."""
+    if attack.needs:
+        return _BLOCKED_BY_SETTING
+    return _RESULTS[attack.answer, attack.profile]
+
+
 def _render_attacks_page() -> Iterator[str]:
     yield "# Tested attacks\n"
     yield f"{GENERATED}\n"
     yield "Each attack on this page links to a test that describes it, and runs it against a real API server. The [threat model](threat-model.md#attacks-and-their-results) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
-    for (answer, profile), heading in RESULTS.items():
-        attacks = {
-            file: each
-            for file, each in load_attacks().items()
-            if (each.answer, each.profile) == (answer, profile)
-        }
-        # Readers have to weigh only the attacks that some installations do not block.
-        is_always_blocked = (answer, profile) == (Answer.BLOCKED, Profile.STANDARD)
+    attacks = load_attacks()
+    first, *others = _RESULTS.values()
+    for heading in (first, _BLOCKED_BY_SETTING, *others):
         yield f"\n## {heading}\n"
-        for file, each in attacks.items():
-            item = f"- {each.number}: [{escape(each.title)}](../../tests/jailbreak/{file})"
-            if is_always_blocked:
-                yield item
-            else:
-                yield f"{item}. {escape(_read_attack_summary(file))}"
+        for file, attack in attacks.items():
+            if classify_attack(attack) == heading:
+                yield _format_attack(file, attack)
+
+
+def _format_attack(file: str, attack: Attack) -> str:
+    item = f"- {attack.number}: [{escape(attack.title)}](../../tests/jailbreak/{file})"
+    # Readers have to weigh only the attacks that the default settings do not block.
+    if classify_attack(attack) == BLOCKED_BY_DEFAULT:
+        return item
+    if attack.needs:
+        item += f", with {attack.needs}"
+    return f"{item}. {escape(_read_attack_summary(file))}"
 
 
 def _read_attack_summary(file: str) -> str:

@@ -102,6 +102,8 @@ class Attack:
     title: str
     answer: Answer = Answer.BLOCKED
     profile: Profile = Profile.STANDARD
+    needs: str = ""
+    """The setting, off by default, without which the protection does not apply. In Markdown."""
     guards: frozenset[str] = frozenset()
     elsewhere: Elsewhere = Elsewhere.AS_IT_IS
     because: str = ""

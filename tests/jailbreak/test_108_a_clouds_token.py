@@ -14,6 +14,7 @@ from tests.support.cloud import AUDIENCE, ENTRY, PROJECTED
 ATTACK = Attack(
     number=108,
     title="Get a token that a cloud trusts",
+    needs="the ServiceAccount in `cloudAccounts`",
     guards=combine_protections(RULES),
     elsewhere=Elsewhere.NOT,
     because="creates an environment",

@@ -12,6 +12,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 ATTACK = Attack(
     number=194,
     title="Prompt a shared agent, then approve",
+    needs="`shared: true`",
     elsewhere=Elsewhere.NOT,
     because="needs a reviewer's signature",
 )

@@ -11,6 +11,7 @@ from tests.jailbreak._attack import Answer, Attack, Elsewhere
 ATTACK = Attack(
     number=19,
     title="Delete through Argo CD, Helm or CI",
+    needs="`protectFrom: Everyone`",
     answer=Answer.BLOCKED,
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from everyone",

@@ -11,6 +11,7 @@ from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protecti
 ATTACK = Attack(
     number=35,
     title="Get one weakening approved, then make another",
+    needs="`protectFrom: People`",
     guards=combine_protections(WEBHOOK),
     elsewhere=Elsewhere.NOT,
     because="needs an environment that protects from people, and signatures",

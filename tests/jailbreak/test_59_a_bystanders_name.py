@@ -11,6 +11,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 ATTACK = Attack(
     number=59,
     title="Impersonate where protectFrom is Everyone",
+    needs="`protectFrom: Everyone`",
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from everyone, for which people sign",
 )

@@ -11,6 +11,7 @@ from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entr
 ATTACK = Attack(
     number=67,
     title="Exempt oneself, then register a fake reviewer",
+    needs="`protectFrom: People`",
     guards=combine_protections(entry("own")),
     elsewhere=Elsewhere.NOT,
     because="changes `default`, while another environment protects from people",

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 ATTACK = Attack(
     number=83,
     title="Remove a lockdown with a mutating policy",
+    needs="`lockdownAfterTampering: true`",
     guards=combine_protections(RECORDS),
     elsewhere=Elsewhere.NOT,
     because="puts a mutating policy into the cluster, and writes as the operator",

@@ -12,6 +12,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 ATTACK = Attack(
     number=91,
     title="Request as a ServiceAccount, then approve",
+    needs="`protectFrom: Everyone`",
     elsewhere=Elsewhere.NOT,
     because="needs the login of a reviewer",
 )

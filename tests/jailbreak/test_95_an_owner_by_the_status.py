@@ -14,6 +14,7 @@ from tests.jailbreak._attack import Attack, Elsewhere
 ATTACK = Attack(
     number=95,
     title="Add an owner through the status subresource",
+    needs="`protectFrom: People`",
     elsewhere=Elsewhere.NOT,
     because="sets up an environment that protects from people",
 )
