@@ -41,7 +41,7 @@ glassAhead: 5m
 history:
   # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
-  # The history's size limit in etcd, in MiB.
+  # The history's size limit in etcd, in MiB. Records of exec can add a twentieth to it, and recordDeletions: Always a quarter.
   sizeMiB: 128
   # Whether to copy deleted and changed Secrets into the history namespace. If false, agents need approval to delete or empty Secrets that they did
   # not create.
@@ -280,7 +280,8 @@ default:
   # Whether people may confirm their own changes by touching a key, instead of asking a reviewer. Needs protectFrom People or Everyone
   # (docs/administration/choose-protection.md).
   peopleConfirm: false
-  # For how long kubectl countersign undo can restore agents' changes and approved deletions. 0s retains nothing.
+  # For how long kubectl countersign undo can restore agents' changes and approved deletions. With 0s, no volumes are retained, but the objects of
+  # an approved deletion, including Secrets, can still be copied for a day.
   keepDeleted: 168h
   # OnApproval retains the volumes of approved deletions and of own work. Always retains every bound volume in advance, so that its disk stays for
   # keepDeleted whoever deletes its PVC (docs/operations/undo.md).

@@ -54,9 +54,9 @@ _WEBHOOKS = {
         "people": "A person writes in a namespace where people's requests require approval.",
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
-        "aside": "An older plugin's `undo` replaces an object, which must be saved first. On Gardener, this webhook fails open.",
+        "aside": "A person changes an object with the label [`put-aside`](../reference/labels.md#used-internally), under the field manager of `undo`. The object must be saved first. On Gardener, this webhook fails open.",
         "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
-        "aside-deletions": "An older plugin's `undo` deletes an object.",
+        "aside-deletions": "A person deletes an object with the label `put-aside`.",
         "discard": "A person discards retained data, where people's requests require approval.",
     },
     "countersign-label": {

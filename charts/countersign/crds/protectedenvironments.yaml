@@ -304,7 +304,7 @@ spec:
                 maxLength: 24
                 type: string
                 description: 'For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: 7d.
-                  0s retains nothing.'
+                  With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day.'
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d
