@@ -183,6 +183,7 @@ ChangeRequests and Approvals:
 - Only Countersign writes and deletes the stored decision log
 Objects that `undo` needs:
 - Countersign needs this object for `undo`, although no pod uses it
+- The namespace countersign-history holds the copies that `undo` restores
 Retained volumes:
 - Countersign retains this PersistentVolume
 - Countersign's operator may change only the reclaim policy

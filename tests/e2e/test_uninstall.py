@@ -323,9 +323,13 @@ def test_uninstall_leaves_only_countersigns_stored_records_and_the_agent_roles(
     generate_activity(own)
     requests = list_names(own, "changerequests")
     stop_selected_processes(own, dead)
+    delete_history = ("delete", "namespace", f"{NAMESPACE}-history", "--dry-run=server")
+    assert "holds the copies" in own.kubectl("alice", *delete_history).stderr
     done = _life.run_helm_on_release(own, "alice", "uninstall", *flags)
     try:
         assert done.returncode == 0, done.stderr
+        deleted = own.kubectl("alice", *delete_history)
+        assert deleted.returncode == 0, deleted.stderr
         waiting.until(
             lambda: not list_leftovers(own, before),
             "all was to go",

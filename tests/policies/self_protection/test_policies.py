@@ -416,3 +416,27 @@ def test_countersigns_namespace_can_be_deleted_only_after_helm_uninstall(
         "first: helm uninstall countersign --namespace countersign" in each for each in found
     )
     assert bool(found) is is_refused
+
+
+@pytest.mark.parametrize(
+    ("user", "manager", "rights", "is_denied"),
+    [
+        (ALICE, "Helm", INSTALLED, True),
+        (ALICE, "", INSTALLED, True),
+        (ALICE, "Helm", frozenset(), False),
+        (ALICE, "kubectl", INSTALLED, False),
+        (COLLECTOR, "Helm", INSTALLED, False),
+    ],
+    ids=["installed", "label removed", "uninstalled", "with the manifest file", "with its owner"],
+)
+def test_historys_namespace_can_be_deleted_only_after_helm_uninstall(
+    user, manager, rights, is_denied
+):
+    name = "countersign-history"
+    labels = {**BY_MANIFEST, "app.kubernetes.io/managed-by": manager}
+    old = {"metadata": {"name": name, "labels": labels}}
+    request = SimulatedRequest(
+        user, "DELETE", "namespaces", old=old, namespace=name, name=name, rights=rights
+    )
+    denials = set(collect_denials(ALL, request))
+    assert ["holds the copies" in each for each in denials] == ([True] if is_denied else [])

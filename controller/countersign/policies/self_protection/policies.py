@@ -18,6 +18,7 @@ removes that race (docs/security/static-manifest.md).
 from typing import Final
 
 from countersign.api.history import NAME as HISTORY
+from countersign.api.history import get_history_namespace
 from countersign.api.names import GROUP
 from countersign.kube.cel import (
     join_with_and,
@@ -65,6 +66,10 @@ _FLOW_CONTROL_RESOURCES: Final = (
     "prioritylevelconfigurations",
     "prioritylevelconfigurations/status",
 )
+# People uninstall by deleting the file in deploy/manifests, which begins with both namespaces.
+_HISTORY_INSTALLED_WITHOUT_HELM: Final = (
+    'oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl"'
+)
 
 
 def build_self_protection_policies(
@@ -90,9 +95,14 @@ def build_self_protection_policies(
     )
     # the API server itself registers an APIService for each CRD
     by_server = f'{USERNAME} == "system:apiserver"'
-    home = build_resource_in_cel(["namespaces"])
+    namespace = build_resource_in_cel(["namespaces"])
+    history_namespace = get_history_namespace(cluster_config.namespace)
+    home = join_with_and(namespace, f"{name} == {quote_string(cluster_config.namespace)}")
+    store = join_with_and(namespace, f"{name} == {quote_string(history_namespace)}")
+    uninstall = f"helm uninstall countersign --namespace {cluster_config.namespace}"
     ours = join_with_or(
-        join_with_and(home, f"{name} == {quote_string(cluster_config.namespace)}"),
+        home,
+        store,
         join_with_and(webhook, f"{name} in {quote_string_list((CONFIGURATION, HISTORY, LABEL))}"),
         join_with_and(definition, f"{name}.endsWith({quote_string('.' + GROUP)})"),
         join_with_and(served, f"{name}.endsWith({quote_string('.' + GROUP)})"),
@@ -119,7 +129,9 @@ def build_self_protection_policies(
                 _FLOW_CONTROL_RESOURCES,
                 ["CREATE", "UPDATE", "DELETE"],
             ),
-            ResourceRule("", ["namespaces"], ["DELETE"], names=[cluster_config.namespace]),
+            ResourceRule(
+                "", ["namespaces"], ["DELETE"], names=[cluster_config.namespace, history_namespace]
+            ),
         ),
         "matchConditions": [build_named_match_condition("one-of-ours", ours)],
         "variables": [STRUCTURE_VARIABLE],
@@ -173,7 +185,17 @@ def build_self_protection_policies(
                     _build_installed_without_helm_cel(),
                     negate(_build_countersign_still_installed_cel(cluster_config)),
                 ),
-                f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace {cluster_config.namespace}",
+                f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: {uninstall}",
+            ),
+            build_validation(
+                join_with_or(
+                    negate(store),
+                    collected,
+                    _HISTORY_INSTALLED_WITHOUT_HELM,
+                    negate(_build_countersign_still_installed_cel(cluster_config)),
+                ),
+                f"The namespace {history_namespace} holds the copies that `undo` restores, so it cannot be deleted while Countersign is installed. "
+                f"To erase copies, run: kubectl countersign discard. To remove Countersign, run: {uninstall}",
             ),
             build_validation(
                 join_with_or(
