@@ -1,7 +1,7 @@
 """What all stages of one `undo` share."""
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient
@@ -20,6 +20,8 @@ class UndoOptions(NamedTuple):
     privileged: bool = False
     accept_loss: bool = False
     without: Sequence[str] = ()
+    wait: timedelta | None = None
+    """How long to wait until the workloads are ready, or None for not at all."""
 
 
 class Context(NamedTuple):

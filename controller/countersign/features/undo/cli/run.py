@@ -5,7 +5,8 @@
 3. plan a step for each object, and ask the user;
 4. apply the steps;
 5. verify them, by reading the objects back;
-6. report the result, and what is left to do.
+6. report the result, and what is left to do;
+7. with --wait, wait until the workloads are ready.
 """
 
 from collections.abc import Mapping
@@ -30,6 +31,7 @@ from countersign.features.undo.cli.select.advice import describe_other_deletions
 from countersign.features.undo.cli.select.names import select
 from countersign.features.undo.cli.select.selection import Subject
 from countersign.features.undo.cli.verify.gaps import find_gaps
+from countersign.features.undo.cli.verify.readiness import check_readiness
 from countersign.features.undo.cli.verify.restarts import find_workloads_to_restart
 from countersign.features.undo.cli.verify.steps import verify_steps
 from countersign.features.undo.history.entry import ObjectLocation
@@ -42,7 +44,7 @@ def undo_changes(
     now: datetime,
     options: UndoOptions,
 ) -> int:
-    """Returns exit status 1 if something is known to be missing. Raises CountersignError."""
+    """Returns exit status 1 if something is known to be missing or not ready. Raises CountersignError."""
     # 1.
     records, history = run_concurrently(
         lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
@@ -88,7 +90,9 @@ def undo_changes(
     _warn(terminal, selection.advice)
     if selection.subject is Subject.DELETION:
         _warn(terminal, describe_other_deletions(cluster, history, selection.records[0]))
-    return int(not result.is_complete)
+    # 7.
+    is_ready = check_readiness(context, outcomes)
+    return int(not (result.is_complete and is_ready))
 
 
 def _warn(terminal: Terminal, *warnings: str) -> None:

@@ -1,7 +1,10 @@
 """`kubectl countersign undo`: reverts agents' changes, and undoes approved deletions."""
 
+import argparse
+import re
 import shlex
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
@@ -10,13 +13,15 @@ from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.read.history import HistoryFilter, add_history_filter_flags
 from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.kube import durations
 from countersign.kube.clock import SystemClock
 
+_DEFAULT_WAIT: Final = timedelta(minutes=5)
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
   {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
   {program} undo                         list the deletions and disks that can still be restored
-  {program} undo payments                restore a deleted namespace with its volumes and objects
+  {program} undo payments --wait         restore a deleted namespace, and wait until its workloads run
   {program} undo payments/data           restore one PVC or other object
   {program} undo -n shop --by USER --since 1h   restore a prune, with recordDeletions: Always
 
@@ -65,7 +70,13 @@ def undo_command(arguments: Sequence[str]) -> int:
         metavar="KIND/NAME",
         help="skip this object (repeatable)",
     )
-    options = parser.parse_intermixed_args(arguments)
+    parser.add_argument(
+        "--wait",
+        action="store_const",
+        const=_DEFAULT_WAIT,
+        help="wait until the restored and reverted workloads are ready, and exit with 1 if they are not after five minutes, or after the time given as in --wait=10m",
+    )
+    options = _parse_arguments(parser, arguments)
     cluster = build_kubectl(options, retry=True)
     terminal = Terminal()
     now = SystemClock().now()
@@ -83,3 +94,25 @@ def undo_command(arguments: Sequence[str]) -> int:
         for hint in build_unsuspended_agent_warnings(cluster, choice.by) if choice.by else ():
             terminal.print_line(hint)
         return undo_changes(cluster, terminal, choice, now, wishes)
+
+
+def _parse_arguments(
+    parser: argparse.ArgumentParser, arguments: Sequence[str]
+) -> argparse.Namespace:
+    """Parses `--wait=DURATION` itself, since argparse would also take NAME in `--wait NAME`."""
+    others: list[str] = []
+    timeout = None
+    for word in arguments:
+        if others[-1:] == ["--wait"] and re.match(durations.PATTERN, word):
+            parser.error(f"argument --wait: write the duration with an equals sign: --wait={word}")
+        if not word.startswith("--wait="):
+            others.append(word)
+            continue
+        try:
+            timeout = durations.parse_duration(word.removeprefix("--wait="))
+        except ValueError as error:
+            parser.error(f"argument --wait: {error}")
+    options = parser.parse_intermixed_args(others)
+    if timeout is not None:
+        options.wait = timeout
+    return options

@@ -1,0 +1,194 @@
+"""`undo --wait`: waits until the restored and reverted workloads are ready.
+
+It also waits for those that an earlier run has restored, so that repeating the command waits again.
+It polls only the workloads. Their pods and Events are read less often, to explain a delay.
+"""
+
+import time
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from functools import partial
+from typing import Final, NamedTuple
+
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.terminal import Terminal, style_yellow
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.live import (
+    is_deleted,
+    list_all_pages,
+    try_reading_live_objects,
+)
+from countersign.features.undo.cli.verify.rollouts import (
+    WORKLOADS,
+    describe_unfinished_rollout,
+    find_cause,
+    identify_workload,
+    index_warnings,
+)
+from countersign.features.undo.cli.verify.steps import Outcome
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import is_custom_resource_group
+from countersign.kube.document import JsonObject, get_mapping
+from countersign.kube.durations import render_duration
+from countersign.kube.words import format_truncated_list
+
+_POLL_SECONDS: Final = 1
+_SECONDS_BETWEEN_EXPLANATIONS: Final = 10
+_MAX_LISTED: Final = 3
+
+
+class _Unready(NamedTuple):
+    state: str
+    workload: JsonObject
+    """Empty if it is gone, or cannot be read."""
+
+
+def check_readiness(context: Context, outcomes: Sequence[Outcome]) -> bool:
+    """Returns false if the user has asked to wait, and a workload was not ready in time."""
+    terminal = context.terminal
+    steps = [outcome.planned for outcome in outcomes if _is_in_previous_state(outcome)]
+    workloads = [step.place for step in steps if step.place.qualified_resource in WORKLOADS]
+    _name_suspended_jobs(terminal, steps)
+    if context.options.wait is None:
+        if workloads:
+            terminal.print_line(
+                "The workloads' readiness was not checked. To wait for it, run the same command with --wait."
+            )
+        return True
+    _name_custom_resources(terminal, steps)
+    if not workloads:
+        terminal.print_line("No workload was restored or reverted, so there is none to wait for.")
+        return True
+    unready = _wait_for_workloads(context, workloads, context.options.wait)
+    progress = f"Workloads ready: {len(workloads) - len(unready)} of {len(workloads)}"
+    if not unready:
+        terminal.print_line(f"{progress}.")
+        return True
+    causes = _read_causes(context.cluster, unready)
+    for place in sorted(unready):
+        explanation = f" {unready[place].state}. {causes.get(place, '')}".rstrip()
+        terminal.print_line(style_yellow(f"Not ready: {place.display_name}:"), explanation)
+    waited = render_duration(context.options.wait)
+    terminal.print_line(
+        style_yellow(f"{progress}, after {waited}. To wait again, run the same command.")
+    )
+    return False
+
+
+def _is_in_previous_state(outcome: Outcome) -> bool:
+    """Whether the object exists as it was before, through this run or an earlier one."""
+    step = outcome.planned
+    if not outcome.is_done or step.action is UndoAction.DELETE:
+        return False
+    return step.writes or (step.action is UndoAction.NOTHING and bool(step.live))
+
+
+def _name_suspended_jobs(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
+    names = []
+    for step in steps:
+        if step.place.qualified_resource != "jobs.batch" or not step.deletions:
+            continue
+        is_recreated = step.action in (UndoAction.RESTORE, UndoAction.REPLACE)
+        if is_recreated or get_mapping(step.live, "spec").get("suspend"):
+            names.append(step.place.namespaced_name)
+    if not names:
+        return
+    namespace, _, name = min(names).partition("/")
+    terminal.print_line(
+        f"These Jobs are suspended, so that they do not run again, and are not awaited: {format_truncated_list(sorted(names), _MAX_LISTED)}. "
+        "`helm upgrade --wait` can time out on a suspended Job of its release. "
+        f"""To run one again: kubectl -n {namespace} patch job {name} -p '{{"spec":{{"suspend":false}}}}'"""
+    )
+
+
+def _name_custom_resources(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
+    """They return with their old status, which says nothing about the present."""
+    names = []
+    for step in steps:
+        has_status = "status" in step.wanted or "status" in step.live
+        if has_status and is_custom_resource_group(step.place.group):
+            names.append(step.place.display_name)
+    if names:
+        listed = format_truncated_list(sorted(names), _MAX_LISTED)
+        terminal.print_line(f"The readiness of custom resources is not checked: {listed}.")
+
+
+def _wait_for_workloads(
+    context: Context, workloads: Sequence[ObjectLocation], timeout: timedelta
+) -> Mapping[ObjectLocation, _Unready]:
+    """Returns those that are not ready in time. It prints each new count, and each new cause."""
+    deadline = time.monotonic() + timeout.total_seconds()
+    next_explanation = time.monotonic() + _SECONDS_BETWEEN_EXPLANATIONS
+    printed = set()
+    while True:
+        unready = _read_unready(context.cluster, workloads)
+        if not unready or time.monotonic() >= deadline:
+            return unready
+        names = format_truncated_list(sorted(place.display_name for place in unready), _MAX_LISTED)
+        ready = len(workloads) - len(unready)
+        lines = [f"Workloads ready: {ready} of {len(workloads)}. Waiting for {names} ..."]
+        if time.monotonic() >= next_explanation:
+            for place, cause in _read_causes(context.cluster, unready).items():
+                lines.append(f"  {place.display_name}: {cause}")
+            next_explanation = time.monotonic() + _SECONDS_BETWEEN_EXPLANATIONS
+        for line in lines:
+            if line not in printed:
+                printed.add(line)
+                context.terminal.print_line(line)
+        time.sleep(_POLL_SECONDS)
+
+
+def _read_unready(
+    cluster: KubectlClient, workloads: Sequence[ObjectLocation]
+) -> dict[ObjectLocation, _Unready]:
+    live = try_reading_live_objects(cluster, workloads)
+    unready = {}
+    for place, workload in live.found.items():
+        if workload is None:
+            error = live.errors.get(place, "you lack the permission")
+            unready[place] = _Unready(f"it cannot be read: {error}", {})
+        elif is_deleted(workload):
+            unready[place] = _Unready("something has deleted it again", {})
+        elif state := describe_unfinished_rollout(workload):
+            unready[place] = _Unready(state, workload)
+    return unready
+
+
+def _read_causes(
+    cluster: KubectlClient, unready: Mapping[ObjectLocation, _Unready]
+) -> dict[ObjectLocation, str]:
+    """It leaves out the workloads for which Kubernetes gives no cause."""
+    by_namespace: dict[str, dict[ObjectLocation, JsonObject]] = {}
+    for place in sorted(unready):
+        if workload := unready[place].workload:
+            by_namespace.setdefault(place.namespace, {})[place] = workload
+    calls = [partial(_read_causes_in, cluster, *group) for group in by_namespace.items()]
+    causes: dict[ObjectLocation, str] = {}
+    for found in run_concurrently(*calls):
+        causes |= found
+    return causes
+
+
+def _read_causes_in(
+    cluster: KubectlClient, namespace: str, workloads: Mapping[ObjectLocation, JsonObject]
+) -> dict[ObjectLocation, str]:
+    pods: dict[tuple[str, str], list[JsonObject]] = {}
+    for pod in _list_if_possible(cluster, "pods", namespace):
+        pods.setdefault(identify_workload(pod), []).append(pod)
+    warnings = index_warnings(_list_if_possible(cluster, "events", namespace))
+    causes = {}
+    for place, workload in workloads.items():
+        own_pods = pods.get((workload["kind"], place.name), [])
+        if cause := find_cause(workload, own_pods, warnings):
+            causes[place] = cause
+    return causes
+
+
+def _list_if_possible(cluster: KubectlClient, resource: str, namespace: str) -> list[JsonObject]:
+    """These lists only explain, so an error must not end the wait."""
+    path = ObjectLocation("", "v1", resource, namespace, "").collection_path
+    try:
+        return list(list_all_pages(cluster, path))
+    except KubectlError:
+        return []

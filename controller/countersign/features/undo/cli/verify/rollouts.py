@@ -1,0 +1,168 @@
+"""Judges from a workload's status whether its rollout is complete, and explains why it is not.
+
+The rules are those of kstatus, which Helm and Flux use
+(https://github.com/kubernetes-sigs/cli-utils/tree/master/pkg/kstatus). Unlike kstatus, they require
+ready pods with the strategy `OnDelete` too, and accept a paused Deployment whose pods are all ready
+and up to date.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+    get_uid,
+    is_terminating,
+)
+
+WORKLOADS: Final = (
+    "daemonsets.apps",
+    "deployments.apps",
+    "replicasets.apps",
+    "replicationcontrollers",
+    "statefulsets.apps",
+)
+_STARTING: Final = ("ContainerCreating", "PodInitializing")
+
+
+def describe_unfinished_rollout(workload: JsonObject) -> str:
+    """Returns "" if the workload is ready."""
+    status = get_mapping(workload, "status")
+    if not _is_observed(workload):
+        return "Kubernetes has not processed its latest version yet"
+    if workload["kind"] == "DaemonSet":
+        wanted = status.get("desiredNumberScheduled", 0)
+        existing = status.get("currentNumberScheduled", 0)
+        available = status.get("numberAvailable", 0)
+        updated = status.get("updatedNumberScheduled", 0)
+    else:
+        wanted = get_mapping(workload, "spec").get("replicas", 1)
+        existing = status.get("replicas", 0)
+        available = status.get("availableReplicas", 0)
+        updated = status.get("updatedReplicas", 0)
+    if available < wanted:
+        return f"{available} of {wanted} pods are available"
+    if _replaces_pods(workload) and updated < wanted - _get_partition(workload):
+        return f"{updated} of {wanted} pods are up to date"
+    if existing > wanted:
+        return f"it still has {existing} pods instead of {wanted}"
+    return ""
+
+
+def find_cause(
+    workload: JsonObject, pods: Sequence[JsonObject], warnings: Mapping[str, str]
+) -> str:
+    """What Kubernetes gives as the cause of an unfinished rollout, or "" if it gives none.
+
+    `pods` are the workload's. `warnings` has the latest warning Event of each object, by its UID.
+    """
+    kubectl = f"kubectl -n {get_namespace(workload)}"
+    if get_mapping(workload, "spec").get("paused"):
+        return f"It is paused. To resume it, run: {kubectl} rollout resume deployment/{get_name(workload)}"
+    if not _is_observed(workload):
+        return ""
+    unready = [pod for pod in pods if not _is_ready(pod) and not is_terminating(pod)]
+    if blocking := _list_blocking_pods(workload, unready):
+        return f"A StatefulSet does not replace a broken pod of another revision. To replace it, run: {kubectl} delete pod {' '.join(blocking)}"
+    failure = _get_condition(workload, "ReplicaFailure")
+    if failure.get("status") == "True":
+        return _describe_reason(failure)
+    if not unready:
+        return warnings.get(get_uid(workload), "")
+    newest = max(unready, key=lambda pod: get_string(pod, "metadata", "creationTimestamp"))
+    if cause := _find_cause_in_pod(newest) or warnings.get(get_uid(newest)):
+        return f"Pod {get_name(newest)}: {cause}"
+    return ""
+
+
+def identify_workload(pod: JsonObject) -> tuple[str, str]:
+    """The kind and the name of the pod's workload."""
+    for owner in get_list(pod, "metadata", "ownerReferences"):
+        if not owner.get("controller"):
+            continue
+        template_hash = get_string(pod, "metadata", "labels", "pod-template-hash")
+        if owner["kind"] == "ReplicaSet" and template_hash:
+            return "Deployment", owner["name"].removesuffix(f"-{template_hash}")
+        return owner["kind"], owner["name"]
+    return "", ""
+
+
+def index_warnings(events: Sequence[JsonObject]) -> dict[str, str]:
+    """The latest warning about each object, by its UID."""
+    warnings = {}
+    for event in sorted(events, key=_get_event_time):
+        if event.get("type") == "Warning":
+            warnings[get_string(event, "involvedObject", "uid")] = _describe_reason(event)
+    return warnings
+
+
+def _get_event_time(event: JsonObject) -> str:
+    return get_string(event, "lastTimestamp") or get_string(event, "eventTime")
+
+
+def _is_observed(workload: JsonObject) -> bool:
+    observed: int = get_mapping(workload, "status").get("observedGeneration", 0)
+    generation: int = get_mapping(workload, "metadata").get("generation", 1)
+    return observed >= generation
+
+
+def _replaces_pods(workload: JsonObject) -> bool:
+    """Whether its controller replaces the pods when the template changes."""
+    if workload["kind"] in ("ReplicaSet", "ReplicationController"):
+        return False
+    return get_string(workload, "spec", "updateStrategy", "type") != "OnDelete"
+
+
+def _get_partition(workload: JsonObject) -> int:
+    """The number of a StatefulSet's pods that keep their revision."""
+    strategy = get_mapping(workload, "spec", "updateStrategy", "rollingUpdate")
+    return int(strategy.get("partition", 0))
+
+
+def _list_blocking_pods(workload: JsonObject, unready: Sequence[JsonObject]) -> list[str]:
+    """See https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#forced-rollback."""
+    if workload["kind"] != "StatefulSet":
+        return []
+    first_ordinal = get_mapping(workload, "spec", "ordinals").get("start", 0)
+    blocking = []
+    for pod in unready:
+        revision = get_string(pod, "metadata", "labels", "controller-revision-hash")
+        ordinal = get_name(pod).rpartition("-")[2]
+        is_held = ordinal.isdecimal() and int(ordinal) < first_ordinal + _get_partition(workload)
+        if revision != get_string(workload, "status", "updateRevision") and not is_held:
+            blocking.append(get_name(pod))
+    return sorted(blocking)
+
+
+def _find_cause_in_pod(pod: JsonObject) -> str:
+    scheduled = _get_condition(pod, "PodScheduled")
+    if scheduled.get("status") == "False":
+        return _describe_reason(scheduled)
+    for member in ("initContainerStatuses", "containerStatuses"):
+        for container in get_list(pod, "status", member):
+            waiting = get_mapping(container, "state", "waiting")
+            if waiting and waiting.get("reason") not in _STARTING:
+                return _describe_reason(waiting)
+    return ""
+
+
+def _is_ready(pod: JsonObject) -> bool:
+    return _get_condition(pod, "Ready").get("status") == "True"
+
+
+def _get_condition(document: JsonObject, condition_type: str) -> JsonObject:
+    for condition in get_list(document, "status", "conditions"):
+        if get_string(condition, "type") == condition_type:
+            return get_mapping(condition)
+    return {}
+
+
+def _describe_reason(source: JsonObject) -> str:
+    """On one line, since a pod's author can influence the message."""
+    text = f"{get_string(source, 'reason')}: {get_string(source, 'message')}"
+    return " ".join(text.split()).strip(": ")
