@@ -16,6 +16,7 @@ SLOW = (
     "hashlib",
     "pydantic",
     "tempfile",
+    "yaml",
 )
 
 

@@ -48,6 +48,7 @@ def build_manifests(name="web"):
         manifest(
             "EndpointSlice",
             name,
+            labels={"kubernetes.io/service-name": name},
             api="discovery.k8s.io/v1",
             addressType="IPv4",
             endpoints=[{"addresses": ["203.0.113.9"]}],

@@ -61,7 +61,7 @@ def test_what_a_service_owns_is_shown_to_the_reviewer_and_restored(cluster, tmp_
         body["metadata"]["ownerReferences"] = [reference]
         return cluster.api_as("alice").create(deployments, body)
 
-    service = manifest("Service", "debug", {"ports": [{"port": 80}]})
+    service = manifest("Service", "debug", {"ports": [{"port": 80}], "selector": {"app": "debug"}})
     checkout = attach(
         "checkout", cluster.api_as("kiro").create(path("services", namespace=home), service)
     )

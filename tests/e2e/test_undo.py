@@ -149,6 +149,7 @@ def test_kubectl_apply_still_works_on_a_restored_pvc(cluster, namespace, tmp_pat
 def create_service(cluster, namespace, name, **spec):
     ports = [{"port": 80, "nodePort": spec.pop("port")}] if "port" in spec else [{"port": 80}]
     url = path("services", namespace=namespace)
+    spec["selector"] = {"app": name}
     return cluster.api.create(
         url, manifest("Service", name, {"type": "NodePort", "ports": ports, **spec})
     )["spec"]
@@ -201,7 +202,7 @@ def test_undo_restores_a_single_deleted_object(cluster, tmp_path, plural):
     body = (
         deployment("api", replicas=0)
         if plural == "deployments"
-        else manifest("Service", "api", {"ports": [{"port": 80}]})
+        else manifest("Service", "api", {"ports": [{"port": 80}], "selector": {"app": "api"}})
     )
     cluster.api.create(path(plural, namespace=name), body)
     url = path(plural, "api", namespace=name)

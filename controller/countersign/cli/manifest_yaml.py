@@ -1,6 +1,6 @@
 """Renders objects as YAML in the style that people write by hand.
 
-This avoids a dependency on a YAML library.
+This avoids importing a YAML library, which would slow the plugin's start.
 """
 
 import json

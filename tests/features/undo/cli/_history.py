@@ -40,7 +40,9 @@ NOT_SERVED = "Error from server (NotFound): the server could not find the reques
 CONFLICT = "Error from server (Conflict): the object has been modified"
 _APIS = {
     **dict.fromkeys(("Deployment", "StatefulSet"), "apps/v1"),
-    **dict.fromkeys(("Role", "RoleBinding", "ClusterRoleBinding"), f"{RBAC}/v1"),
+    **dict.fromkeys(("Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"), f"{RBAC}/v1"),
+    "CustomResourceDefinition": "apiextensions.k8s.io/v1",
+    "EndpointSlice": "discovery.k8s.io/v1",
     "Job": "batch/v1",
     "DaemonSet": "apps/v1",
     "KafkaTopic": "kafka.strimzi.io/v1",
@@ -79,8 +81,11 @@ def locate(document):
     )
 
 
-def build_helm_record(revision, status, release="web", kind="Secret"):
-    contents = json.dumps({"name": release, "version": revision, "info": {"status": status}})
+def build_helm_record(revision, status, release="web", kind="Secret", manifest=""):
+    info = {"status": status}
+    contents = json.dumps(
+        {"name": release, "version": revision, "info": info, "manifest": manifest}
+    )
     encoded = base64.b64encode(gzip.compress(contents.encode(), mtime=0))
     labels = {"owner": "helm", "name": release, "status": status, "version": str(revision)}
     made = build(kind, f"sh.helm.release.v1.{release}.v{revision}", metadata={"labels": labels})
@@ -275,8 +280,8 @@ class HistoryCluster(FakeRetentionCluster):
             options = {key: values[0] for key, values in parse_qs(query).items()}
             if verb != "get":
                 return self._write(verb, path, deepcopy(document), options)
-            if re.fullmatch(r"/apis/[^/]+(/[^/]+)?", path):
-                return self.discovery.get(path, {})
+            if path in self.discovery:
+                return self.discovery[path]
             found = super().send_raw_request(verb, path)
             if not query:
                 return found

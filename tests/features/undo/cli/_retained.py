@@ -7,6 +7,7 @@ Its records contain copies of the objects, as in the format of commit 588f86bd.
 import base64
 import gzip
 import json
+import re
 from collections.abc import Callable, Sequence
 from copy import deepcopy
 from typing import Any
@@ -36,6 +37,23 @@ MARK, UNDO, UNDONE, DISCARD = (
 )
 LATER = NOW + 24 * HOUR
 """The time at which a user runs the command."""
+_SERVED = {
+    "/api/v1": "ConfigMap Namespace PersistentVolumeClaim Pod Secret Service ServiceAccount",
+    "/apis/apps/v1": "DaemonSet Deployment StatefulSet",
+    "/apis/apiextensions.k8s.io/v1": "CustomResourceDefinition",
+    "/apis/argoproj.io/v1alpha1": "Application",
+    "/apis/batch/v1": "Job",
+    "/apis/discovery.k8s.io/v1": "EndpointSlice",
+    "/apis/example.com/v1": "Ledger",
+    "/apis/kafka.strimzi.io/v1": "Kafka KafkaTopic",
+    "/apis/postgresql.cnpg.io/v1": "Cluster",
+    "/apis/rbac.authorization.k8s.io/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
+}
+
+
+def _describe_kind(kind):
+    is_namespaced = not kind.startswith(("ClusterRole", "CustomResource", "Namespace"))
+    return {"kind": kind, "name": f"{kind.lower()}s", "namespaced": is_namespaced}
 
 
 def run_undo(cluster, terminal, name, now, **wishes):
@@ -243,6 +261,8 @@ class FakeRetentionCluster(FakeKubectl):
 
     def send_raw_request(self, verb: str, path: str, document: Any = None) -> Any:
         """This fake supports neither selectors nor versions."""
+        if re.fullmatch(r"/api/v1|/apis/[^/]+(/[^/]+)?", path):
+            return {"resources": list(map(_describe_kind, _SERVED.get(path, "").split()))}
         steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
         namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
         self._raise_if_unreadable(plural)

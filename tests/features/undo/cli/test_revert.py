@@ -295,7 +295,7 @@ def test_persons_newer_object_is_replaced_only_with_the_flag(shop):
         "Service",
         "web",
         metadata={"labels": {"old": "x"}},
-        spec={"clusterIP": "10.0.0.1", "type": "NodePort"},
+        spec={"clusterIP": "10.0.0.1", "type": "NodePort", "selector": {"app": "web"}},
     )
     recreate(shop, service, "", metadata=service["metadata"] | ours, spec={"clusterIP": "10.0.0.2"})
     assert "with --replace" in shop.changes()
@@ -363,6 +363,7 @@ def test_replacing_a_stateful_set_removes_no_pod_whose_pvc_would_go(shop, newer,
 )
 def test_service_keeps_the_addresses_that_are_still_free(shop, taken, said):
     spec = {"clusterIP": "10.0.0.1", "ports": [{"port": 80, "nodePort": 30000}]}
+    spec["selector"] = {"app": "web"}
     shop.delete(shop.create(build("Service", "web", spec=spec)))
 
     def allocate(document):

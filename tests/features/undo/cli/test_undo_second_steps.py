@@ -109,7 +109,7 @@ def test_undo_also_revokes_the_approval_for_the_enclosing_namespace(cluster):
         cluster.add_retained_deletion(claims=0, is_made=False),
         cluster.add_retained_deletion("shop", is_made=False),
     )
-    add_deleted_workload(cluster, "deployments")
+    add_deleted_workload(cluster, "statefulsets")
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments/db", LATER) == 0
     notes = {
         name: list(each["metadata"]["annotations"])

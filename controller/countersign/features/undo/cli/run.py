@@ -4,7 +4,7 @@
 2. select what is to come back;
 3. plan a step for each object, and ask the user;
 4. apply the steps;
-5. verify them, by reading the objects back;
+5. verify them, by reading back the objects and what they need;
 6. report the result, and what is left to do;
 7. with --wait, wait until the workloads are ready.
 """
@@ -31,6 +31,7 @@ from countersign.features.undo.cli.select.advice import describe_other_deletions
 from countersign.features.undo.cli.select.names import select
 from countersign.features.undo.cli.select.selection import Subject
 from countersign.features.undo.cli.verify.gaps import find_gaps
+from countersign.features.undo.cli.verify.needs import verify_needs
 from countersign.features.undo.cli.verify.readiness import check_readiness
 from countersign.features.undo.cli.verify.restarts import find_workloads_to_restart
 from countersign.features.undo.cli.verify.steps import verify_steps
@@ -75,18 +76,19 @@ def undo_changes(
         )
     # 5.
     outcomes = verify_steps(cluster, plan.steps, failed)
-    result = Result(outcomes, gaps, find_workloads_to_restart(cluster, outcomes))
+    restarts = find_workloads_to_restart(cluster, outcomes)
     if not journal.mark_undone([each.remaining for each in outcomes]):
         _warn(
             terminal,
             f"Warning: the changes could not be marked as undone: {journal.fault}. Do not run this undo again later, because it would revert them again.",
         )
+    result = Result(outcomes, gaps, verify_needs(cluster, plan.steps), restarts)
     # 6.
     if journal.has_saved:
         terminal.print_line(
             f"To reverse this undo: {get_program_name()} undo {journal.name} --created"
         )
-    print_result(terminal, selection, result)
+    print_result(context, selection, result)
     _warn(terminal, selection.advice)
     if selection.subject is Subject.DELETION:
         _warn(terminal, describe_other_deletions(cluster, history, selection.records[0]))

@@ -50,6 +50,8 @@ RECREATED_BY_CONTROLLERS: Final = (
     "endpointslices.discovery.k8s.io",
     "jobs.batch",
 )
+PUBLISHED_CONFIG_MAPS: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
+"""The cluster creates them in every namespace."""
 _POD_OWNED_KINDS: Final = (CLAIMS, "resourceclaims.resource.k8s.io", "ciliumendpoints.cilium.io")
 
 RUN_ONCE: Final[Mapping[str, str]] = {
@@ -100,10 +102,7 @@ def is_ephemeral_object(place: ObjectLocation, document: JsonObject) -> bool:
         return "endpoints.kubernetes.io/managed-by" in get_string_map(
             document, "metadata", "labels"
         )
-    if place.qualified_resource == "configmaps" and place.name in (
-        "kube-root-ca.crt",
-        "openshift-service-ca.crt",
-    ):
+    if place.qualified_resource == "configmaps" and place.name in PUBLISHED_CONFIG_MAPS:
         return True
     if place.qualified_resource in RECREATED_BY_CONTROLLERS:
         return any(owner.get("controller") for owner in owners)

@@ -8,7 +8,14 @@ only the shapes that the webhook writes.
 import re
 from typing import Any, Final
 
-from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry
+from countersign.features.undo.history.entry import (
+    CONNECT,
+    CREATE,
+    DELETE,
+    UPDATE,
+    HistoryEntry,
+    ObjectLocation,
+)
 from countersign.features.undo.history.fields import is_countersign_metadata_key
 from countersign.kube.document import JsonObject, get_mapping
 
@@ -27,21 +34,24 @@ _MAX_VERSION_LENGTH: Final = 256
 _MAX_LIST_INDEX: Final = 2**31
 
 
-def is_valid_header(entry: HistoryEntry) -> bool:
-    place = entry.place
+def is_valid_place(place: ObjectLocation) -> bool:
     names = [
-        (_LABEL, entry.name),
         (f"(?:{_DOMAIN})?", place.group),
         (_LABEL, place.version),
         (_LABEL, place.resource),
         (f"(?:{_LABEL})?", place.namespace),
         (f"(?:{_LABEL})?", place.effective_namespace),
         (_OBJECT_NAME, place.name),
-        (f"(?:{_LABEL})?", entry.subresource),
     ]
+    is_well_formed = all(re.fullmatch(pattern, name) for pattern, name in names)
+    return is_well_formed and place.resource not in _VERBS_IN_PATHS
+
+
+def is_valid_header(entry: HistoryEntry) -> bool:
     return (
-        all(re.fullmatch(pattern, name) for pattern, name in names)
-        and place.resource not in _VERBS_IN_PATHS
+        is_valid_place(entry.place)
+        and bool(re.fullmatch(_LABEL, entry.name))
+        and bool(re.fullmatch(f"(?:{_LABEL})?", entry.subresource))
         and entry.operation in (CREATE, UPDATE, DELETE, CONNECT)
         and all(isinstance(owner, str) for owner in entry.owners)
         and len(entry.based_on) <= _MAX_VERSION_LENGTH

@@ -53,11 +53,11 @@ def parse_record_name(place: ObjectLocation) -> tuple[str, int]:
 
 def is_release_record(place: ObjectLocation, document: JsonObject) -> bool:
     """Whether the Secret or ConfigMap holds the revision that its name says."""
-    release = _unpack_release(place, document)
+    release = unpack_release(place, document)
     return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
 
 
-def _unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
+def unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
     """Empty if the object holds none."""
     is_secret = place.resource == "secrets"
     if is_secret and get_string(document, "type") != _SECRET_TYPE:
@@ -96,7 +96,7 @@ def rewind_uninstalled_records(changes: Sequence[RecordedChange]) -> list[Record
 def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
     place = deletion.entry.place
     record = deepcopy(deletion.body["object"])
-    release = _unpack_release(place, record)
+    release = unpack_release(place, record)
     if not release:
         return deletion
     info = {**get_mapping(release, "info"), "status": status, "description": "Restored by undo"}

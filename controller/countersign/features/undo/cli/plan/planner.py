@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.absent import check_needs
 from countersign.features.undo.cli.plan.claims import (
     explain_danger_to_claims,
     find_claims_deleted_with,
@@ -19,23 +20,28 @@ from countersign.features.undo.cli.plan.helm import (
     find_helm_upgrades,
     identify_release,
     parse_record_name,
+    rewind_uninstalled_records,
     select_new_records,
     skip_reinstalled_releases,
 )
+from countersign.features.undo.cli.plan.needed_copies import NeededCopies
+from countersign.features.undo.cli.plan.needs import Need, list_needs
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.dependents import find_owners_of_claims
 from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, is_name_of_object
+from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
     list_all_pages,
     read_volumes,
     try_reading_live_objects,
 )
+from countersign.features.undo.cli.read.recorded import load_cascades
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.selection import Selection, Subject
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.inventory import (
     find_objects_missing_from_history,
@@ -69,9 +75,9 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     if selection.subject is Subject.CHANGES:
         steps = _widen_to_helm_upgrades(context, steps)
     steps += _plan_unrecorded_objects(context.cluster, selection)
-    steps = _add_claims(context, steps)
+    steps, needed = _add_needs(context, steps)
     steps = _add_namespaces(context, steps)
-    steps = _leave_out(steps, context.options.without)
+    steps = _leave_out(steps, context.options.without, needed)
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
             steps[index] = step.skip(Cause.ERROR.of(selection.unfinished[step.place]))
@@ -161,6 +167,60 @@ def _plan_unrecorded_objects(cluster: KubectlClient, selection: Selection) -> li
     ]
 
 
+def _add_needs(
+    context: Context, steps: Sequence[UndoStep]
+) -> tuple[list[UndoStep], set[ObjectLocation]]:
+    """Adds what the steps' objects need, then what those need, and so on.
+
+    Also returns all absent objects that are needed, since `--except` may name them.
+    """
+    steps = _add_claims(context, steps)
+    kinds = ServedKinds(context.cluster)
+    needed: set[ObjectLocation] = set()
+    checked = 0
+    while checked < len(steps):
+        needs = [need for step in steps[checked:] for need in list_needs(step, kinds)]
+        checked = len(steps)
+        absent = check_needs(context.cluster, needs, steps).absent
+        needed.update(need.place for need in absent)
+        absent = [need for need in absent if not _is_excepted(context, need.needed_by)]
+        absent = [need for need in absent if not _is_excepted(context, need.place)]
+        if joined := _plan_needed_copies(context, steps, absent):
+            steps = _add_claims(context, [*steps, *joined])
+    return steps, needed
+
+
+def _plan_needed_copies(
+    context: Context, steps: Sequence[UndoStep], absent: Sequence[Need]
+) -> list[UndoStep]:
+    """Restores what was deleted at about the same time as what needs it, with all that went with it."""
+    if not absent:
+        return []
+    planned = {step.place: step for step in steps}
+    places = [*planned, *(need.place for need in absent)]
+    copies = NeededCopies(context, {place.effective_namespace for place in places})
+    causes: dict[HistoryEntry, Need] = {}
+    for need in absent:
+        user = planned[need.needed_by]
+        times = [change.entry.at for change in user.deletions or user.changes]
+        for entry in copies.find_deleted_near(need, times):
+            causes.setdefault(entry, need)
+    notes = {}
+    for cause in causes:
+        for entry in copies.cascades.expand([cause]):
+            notes[entry.place] = Cause.WENT_WITH.of(cause.place.display_name)
+    for cause, need in causes.items():
+        notes[cause.place] = Cause.NEEDED.of(need.needed_by.display_name, cause.username)
+    changes = load_cascades(context.history, copies.cascades, list(causes))
+    changes = [change for change in changes if change.entry.place not in planned]
+    joined = _plan_if_missing(context, rewind_uninstalled_records(changes))
+    return [step._replace(notes=[notes[step.place], *step.notes]) for step in joined]
+
+
+def _is_excepted(context: Context, place: ObjectLocation) -> bool:
+    return any(is_name_of_object(name, place) for name in context.options.without)
+
+
 def _add_claims(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
     records = context.records
     names = [get_volume_name(each.wanted) for each in steps if needs_old_volume(each)]
@@ -187,10 +247,13 @@ def _plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> lis
     return [each for each in _plan_steps(context, changes) if each.action is UndoAction.RESTORE]
 
 
-def _leave_out(steps: Sequence[UndoStep], names: Sequence[str]) -> list[UndoStep]:
+def _leave_out(
+    steps: Sequence[UndoStep], names: Sequence[str], needed: set[ObjectLocation]
+) -> list[UndoStep]:
+    known = needed.union(step.place for step in steps)
     excepted = set()
     for name in names:
-        matching = {each.place for each in steps if is_name_of_object(name, each.place)}
+        matching = {place for place in known if is_name_of_object(name, place)}
         if not matching:
             raise CountersignError(
                 f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: the plan without --except lists the objects."

@@ -24,6 +24,8 @@ class Cause(Enum):
     WITHOUT_RESOURCES = "without its custom resources"
     WITHOUT_TIME_TO_LIVE = "without {}, so that no cleaner deletes it again"
     WOULD_RUN_AGAIN = "not recreated, because it would run a second time"
+    NEEDED = "{} needs it, and {} deleted it"
+    WENT_WITH = "it went with {}"
     # New objects
     NEW = "it is new. To delete it, add --created"
     NEW_WITH_DATA = (

@@ -9,6 +9,8 @@ from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter,
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.kube.document import get_uid, is_terminating
 
 LONGEST_PRUNE: Final = timedelta(minutes=5)
@@ -27,6 +29,21 @@ def read_cascades(cluster: KubectlClient, history: HistoryStore, namespace: str 
     )
     ignored = denied.union(by_undo)
     return Cascades(each for each in deletions if each not in ignored)
+
+
+def load_cascades(
+    history: HistoryStore, cascades: Cascades, causes: Sequence[HistoryEntry]
+) -> list[RecordedChange]:
+    """These deletions and all that they caused, each as it was when its cause began."""
+    began = {}
+    for cause in sorted(causes, key=lambda entry: entry.at, reverse=True):
+        for entry in cascades.expand([cause]):
+            began[entry.name] = cause.at
+    return [
+        drop_status_conditions_set_since(change, began[change.entry.name])
+        for change in history.load_all_changes_of_same_objects(cascades.expand(causes))
+        if change.selected
+    ]
 
 
 def select_executed_entries(

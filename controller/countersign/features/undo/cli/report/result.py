@@ -6,9 +6,12 @@ from typing import NamedTuple
 
 from countersign.api.names import MANUAL
 from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, style_green, style_yellow
-from countersign.features.undo.cli.plan.reasons import describe_reasons
+from countersign.cli.terminal import style_green, style_yellow
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.absent import UnmetNeeds
+from countersign.features.undo.cli.plan.reasons import Cause, describe_reasons
 from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.report.needs import describe_unmet_needs
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.features.undo.cli.verify.gaps import Gaps
 from countersign.features.undo.cli.verify.steps import Outcome
@@ -19,14 +22,19 @@ from countersign.kube.words import format_truncated_list
 class Result(NamedTuple):
     outcomes: Sequence[Outcome]
     gaps: Gaps
+    needs: UnmetNeeds
     restarts: Sequence[ObjectLocation]
 
     @property
     def is_complete(self) -> bool:
-        return all(each.is_done for each in self.outcomes) and not self.gaps.is_anything_missing
+        if self.gaps.is_anything_missing or self.needs.is_anything_missing:
+            return False
+        return all(outcome.is_done for outcome in self.outcomes)
 
 
-def print_result(terminal: Terminal, selection: Selection, result: Result) -> None:
+def print_result(context: Context, selection: Selection, result: Result) -> None:
+    """Raises KubectlError."""
+    terminal = context.terminal
     left = [each for each in result.outcomes if not each.is_done]
     for step in (each.remaining for each in left if not each.has_failed):
         why = describe_reasons(step.obstacles)
@@ -34,7 +42,8 @@ def print_result(terminal: Terminal, selection: Selection, result: Result) -> No
     if selection.subject is Subject.DELETION and result.is_complete:
         target = selection.records[0].target_description
         terminal.print_line(style_green(f"{target[:1].upper()}{target[1:]} is restored."))
-    for line in (*_describe_gaps(result.gaps), *_list_next_steps(selection, result)):
+    missing = [*_describe_gaps(result.gaps), *describe_unmet_needs(context, result.needs)]
+    for line in (*missing, *_list_next_steps(selection, result)):
         terminal.print_line(style_yellow(line))
     done = [each.planned for each in result.outcomes if each.is_done]
     actions = Counter(each.action for each in done)
@@ -45,6 +54,8 @@ def print_result(terminal: Terminal, selection: Selection, result: Result) -> No
         )
     if result.gaps.is_anything_missing:
         totals += ". Something stays lost (see above)"
+    elif result.needs.is_anything_missing:
+        totals += ". The restored objects lack something that they need (see above)"
     style = style_green if result.is_complete else style_yellow
     terminal.print_line(style(f"{totals}."))
 
@@ -76,7 +87,8 @@ def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:
     if any(each.kinds_not_copied for each in selection.records):
         yield 'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
     has_claims = any(each.planned.is_claim and each.is_done for each in result.outcomes)
-    if selection.subject is Subject.DISKS and has_claims:
+    has_more = any(Cause.NEEDED in outcome.planned.causes for outcome in result.outcomes)
+    if selection.subject is Subject.DISKS and has_claims and not has_more:
         yield "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs. Apply your workloads and Secrets again from your own manifests. A database still expects its old password, so reset that if your chart generates a new one."
     if any(each.has_failed for each in result.outcomes):
         yield "Fix the errors above, then run the same command again, with any flag that they name. To skip an object, add --except KIND/NAME."

@@ -19,6 +19,7 @@ from countersign.features.undo.cli.read.live import list_retained_volumes, try_r
 from countersign.features.undo.cli.read.recorded import (
     LONGEST_PRUNE,
     list_deleted_just_before,
+    load_cascades,
     read_cascades,
     select_executed_entries,
 )
@@ -38,7 +39,6 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.kube.document import JsonObject, get_uid, is_terminating
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time
@@ -178,16 +178,11 @@ def _load_beside(
     causes: Sequence[HistoryEntry],
 ) -> list[RecordedChange]:
     """`loaded`, and the deletions of these cascades. Each change counts once."""
-    began = {
-        each.name: cause.at
-        for cause in sorted(causes, key=lambda each: each.at, reverse=True)
-        for each in cascades.expand([cause])
-    }
     changes = {(each.entry.name, each.entry.place): each for each in loaded}
-    for change in context.history.load_all_changes_of_same_objects(cascades.expand(causes)):
+    for change in load_cascades(context.history, cascades, causes):
         key = (change.entry.name, change.entry.place)
-        if change.selected and not (key in changes and changes[key].selected):
-            changes[key] = drop_status_conditions_set_since(change, began[change.entry.name])
+        if not (key in changes and changes[key].selected):
+            changes[key] = change
     return list(changes.values())
 
 

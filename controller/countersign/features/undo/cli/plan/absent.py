@@ -1,0 +1,93 @@
+"""Finds the needs (needs.py) that neither the cluster nor a plan meets. It writes nothing."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.plan.needs import Need, Relation, list_needs
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.kinds import ServedKinds
+from countersign.features.undo.cli.read.live import (
+    is_deleted,
+    list_all_pages,
+    try_reading_live_objects,
+)
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import JsonObject, get_string
+
+SLICES: Final = ObjectLocation("discovery.k8s.io", "v1", "endpointslices", "", "")
+
+
+class UnmetNeeds(NamedTuple):
+    absent: Sequence[Need] = ()
+    unreadable: Sequence[Need] = ()
+
+    @property
+    def is_anything_missing(self) -> bool:
+        return any(need.is_required for need in self.absent)
+
+
+def find_unmet_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeeds:
+    """What the steps' objects need, and what would be absent even if every step succeeded."""
+    kinds = ServedKinds(cluster)
+    needs = [need for step in steps for need in list_needs(step, kinds)]
+    return check_needs(cluster, needs, steps)
+
+
+def check_needs(
+    cluster: KubectlClient, needs: Sequence[Need], steps: Sequence[UndoStep]
+) -> UnmetNeeds:
+    """Reads only the objects that no step accounts for. A step reports its own obstacles."""
+    deleted = set()
+    settled = set()
+    for step in steps:
+        if step.action is UndoAction.DELETE:
+            deleted.add(step.place.display_name)
+        elif step.writes or step.obstacles or not is_deleted(step.live):
+            settled.add(step.place.display_name)
+    needs = [need for need in needs if need.place.display_name not in settled]
+    found = try_reading_live_objects(cluster, {need.place for need in needs}).found
+    absent = []
+    unreadable = []
+    for need in needs:
+        if need.place.display_name in deleted or is_deleted(found[need.place]):
+            absent.append(need)
+        elif found[need.place] is None:
+            unreadable.append(need)
+    return _accept_slices(cluster, UnmetNeeds(absent, unreadable), steps)
+
+
+def get_sliced_service(endpoint_slice: JsonObject) -> str:
+    return get_string(endpoint_slice, "metadata", "labels", "kubernetes.io/service-name")
+
+
+def _accept_slices(
+    cluster: KubectlClient, unmet: UnmetNeeds, steps: Sequence[UndoStep]
+) -> UnmetNeeds:
+    """A Service that has an EndpointSlice needs no Endpoints."""
+    needs = {need for need in unmet.absent if need.relation is Relation.ENDPOINTS}
+    sliced = set()
+    for step in steps:
+        if step.writes and step.place.qualified_resource == SLICES.qualified_resource:
+            sliced.add((step.place.namespace, get_sliced_service(step.wanted)))
+    unknown = set()
+    for namespace in {need.place.namespace for need in needs}:
+        try:
+            for found in list_all_pages(
+                cluster, SLICES._replace(namespace=namespace).collection_path
+            ):
+                sliced.add((namespace, get_sliced_service(found)))
+        except KubectlError:
+            unknown.add(namespace)
+    absent = []
+    unreadable = list(unmet.unreadable)
+    for need in unmet.absent:
+        if need not in needs:
+            absent.append(need)
+        elif (need.place.namespace, need.place.name) in sliced:
+            continue
+        elif need.place.namespace in unknown:
+            unreadable.append(need)
+        else:
+            absent.append(need)
+    return UnmetNeeds(absent, unreadable)

@@ -1,0 +1,59 @@
+"""Finds the copies of needed objects in the history. The methods raise KubectlError."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.absent import SLICES, get_sliced_service
+from countersign.features.undo.cli.plan.needs import Need, Relation
+from countersign.features.undo.cli.read.recorded import LONGEST_PRUNE, read_cascades
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.document import get_mapping
+
+
+class NeededCopies:
+    """The recorded deletions in these namespaces, where "" stands for cluster-scoped objects."""
+
+    def __init__(self, context: Context, namespaces: set[str]) -> None:
+        self._history = context.history
+        namespace = ""
+        if len(namespaces) == 1:
+            namespace = min(namespaces)
+        self.cascades = read_cascades(context.cluster, context.history, namespace)
+        self._by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+        self._slices: list[HistoryEntry] = []
+        for entry in self.cascades.deletions.values():
+            self._by_object[entry.place.display_name].append(entry)
+            if entry.place.qualified_resource == SLICES.qualified_resource:
+                self._slices.append(entry)
+
+    def find_latest(self, need: Need) -> HistoryEntry | None:
+        """None if the history has no copy."""
+        copies = [entry for entry in self._list_deletions(need) if not entry.lost]
+        return max(copies, key=lambda entry: entry.at, default=None)
+
+    def find_deleted_near(self, need: Need, times: Sequence[datetime]) -> list[HistoryEntry]:
+        """For each object that meets the need, its deletion that is nearest to one of the times."""
+
+        def measure_distance(entry: HistoryEntry) -> timedelta:
+            return min((abs(entry.at - time) for time in times), default=timedelta.max)
+
+        nearest: dict[str, HistoryEntry] = {}
+        for entry in sorted(self._list_deletions(need), key=measure_distance):
+            if measure_distance(entry) <= LONGEST_PRUNE:
+                nearest.setdefault(entry.place.display_name, entry)
+        return list(nearest.values())
+
+    def _list_deletions(self, need: Need) -> list[HistoryEntry]:
+        if need.relation is Relation.ENDPOINTS:
+            self._index_slices()
+        return self._by_object[need.place.display_name]
+
+    def _index_slices(self) -> None:
+        """Files each EndpointSlice under the Endpoints of its Service, which only its body names."""
+        for change in self._history.load_entry_bodies(self._slices):
+            service = get_sliced_service(get_mapping(change.body, "object"))
+            endpoints = change.entry.place._replace(group="", resource="endpoints", name=service)
+            self._by_object[endpoints.display_name].append(change.entry)
+        self._slices = []

@@ -1,0 +1,211 @@
+"""What a restored object needs in order to work. `_RULES` is the whole table.
+
+A rule looks at one object, and names others. It does not know whether they exist (absent.py).
+"""
+
+from collections.abc import Callable, Iterator
+from enum import Enum, auto
+from typing import Final, NamedTuple, Protocol
+
+from countersign.features.undo.cli.plan.helm import parse_record_name, unpack_release
+from countersign.features.undo.cli.plan.helm_manifest import Reference, parse_manifest
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_pod_spec
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import (
+    CLAIMS,
+    PUBLISHED_CONFIG_MAPS,
+    RECREATED_BY_CONTROLLERS,
+    would_creation_start_backup_or_job,
+)
+from countersign.features.undo.history.validation import is_valid_place
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+
+
+class Relation(Enum):
+    """How an object needs another."""
+
+    PODS = auto()
+    OWNER = auto()
+    RELEASE = auto()
+    DEFINITION = auto()
+    ENDPOINTS = auto()
+    """`Need.place` is the Service's Endpoints, but one of its EndpointSlices will do too."""
+
+
+class Need(NamedTuple):
+    place: ObjectLocation
+    needed_by: ObjectLocation
+    relation: Relation
+    is_required: bool = True
+    """If not, its absence gets only a warning."""
+
+
+class Kinds(Protocol):
+    """What the API server serves."""
+
+    def locate(self, api_version: str, kind: str, namespace: str, name: str) -> ObjectLocation: ...
+
+    def serves(self, place: ObjectLocation) -> bool: ...
+
+
+_Found = Iterator[tuple[ObjectLocation, bool]]
+"""Each needed object, and whether it is required."""
+_Rule = Callable[[ObjectLocation, JsonObject, Kinds], _Found]
+
+_JOBS: Final = "jobs.batch"
+_WORKLOADS: Final = (
+    "cronjobs.batch",
+    "daemonsets.apps",
+    "deployments.apps",
+    _JOBS,
+    "replicasets.apps",
+    "replicationcontrollers",
+    "statefulsets.apps",
+)
+# Each has the path to a reference, its field with the name, and the resource that it refers to.
+_VOLUME_REFERENCES: Final = (
+    (("configMap",), "name", "configmaps"),
+    (("secret",), "secretName", "secrets"),
+    (("secret",), "name", "secrets"),  # in a projected volume
+    (("persistentVolumeClaim",), "claimName", CLAIMS),
+    (("csi", "nodePublishSecretRef"), "name", "secrets"),
+)
+_VARIABLE_REFERENCES: Final = (
+    (("configMapRef",), "name", "configmaps"),
+    (("secretRef",), "name", "secrets"),
+    (("valueFrom", "configMapKeyRef"), "name", "configmaps"),
+    (("valueFrom", "secretKeyRef"), "name", "secrets"),
+)
+_IN_EVERY_NAMESPACE: Final = (
+    ("serviceaccounts", "default"),
+    *(("configmaps", name) for name in PUBLISHED_CONFIG_MAPS),
+)
+_CLASSES: Final = {
+    "priorityClassName": ObjectLocation("scheduling.k8s.io", "v1", "priorityclasses", "", ""),
+    "runtimeClassName": ObjectLocation("node.k8s.io", "v1", "runtimeclasses", "", ""),
+}
+_DEFINITIONS: Final = ObjectLocation(
+    "apiextensions.k8s.io", "v1", "customresourcedefinitions", "", ""
+)
+
+
+def _list_needs_of_pods(place: ObjectLocation, workload: JsonObject, _: Kinds) -> _Found:
+    if place.qualified_resource not in _WORKLOADS:
+        return
+    pod = get_pod_spec(workload)
+    starts_pods = place.qualified_resource != _JOBS  # A Job is restored as suspended.
+    for resource, name in _list_pod_references(pod):
+        if (resource, name) not in _IN_EVERY_NAMESPACE:
+            yield _locate_beside(place, resource, name), starts_pods
+    for field, kind in _CLASSES.items():
+        yield kind._replace(name=get_string(pod, field)), starts_pods
+    for secret in get_list(pod, "imagePullSecrets"):  # The node may have credentials of its own.
+        yield _locate_beside(place, "secrets", get_string(secret, "name")), False
+
+
+def _list_pod_references(pod: JsonObject) -> Iterator[tuple[str, str]]:
+    """The resource and the name of each object without which the pod does not start."""
+    yield "serviceaccounts", get_string(pod, "serviceAccountName")
+    volumes = []
+    for volume in get_list(pod, "volumes"):
+        volumes += [volume, *get_list(volume, "projected", "sources")]
+    variables = []
+    for container in (*get_list(pod, "initContainers"), *get_list(pod, "containers")):
+        variables += [*get_list(container, "env"), *get_list(container, "envFrom")]
+    for sources, references in ((volumes, _VOLUME_REFERENCES), (variables, _VARIABLE_REFERENCES)):
+        for source in sources:
+            for path, field, resource in references:
+                reference = get_mapping(source, *path)
+                if reference and not reference.get("optional"):
+                    yield resource, get_string(reference, field)
+
+
+def _list_owners(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Found:
+    for owner in get_list(document, "metadata", "ownerReferences"):
+        api_version = get_string(owner, "apiVersion")
+        reference = Reference(api_version, get_string(owner, "kind"), "", get_string(owner, "name"))
+        yield _locate_reference(place, reference, kinds)
+
+
+def _list_objects_of_release(place: ObjectLocation, record: JsonObject, kinds: Kinds) -> _Found:
+    """The objects of a revision that is not deployed may have gone on purpose, or never existed."""
+    is_deployed = get_string(record, "metadata", "labels", "status") == "deployed"
+    if not (is_deployed and parse_record_name(place)[1]):
+        return
+    for reference in parse_manifest(get_string(unpack_release(place, record), "manifest")):
+        yield _locate_reference(place, reference, kinds)
+
+
+def _list_definition(place: ObjectLocation, _: JsonObject, kinds: Kinds) -> _Found:
+    """A kind that is served has its CRD, or needs none."""
+    if "." in place.group and not kinds.serves(place):
+        yield _DEFINITIONS._replace(name=place.qualified_resource), True
+
+
+def _list_endpoints(place: ObjectLocation, service: JsonObject, _: Kinds) -> _Found:
+    if place.qualified_resource != "services" or get_mapping(service, "spec", "selector"):
+        return
+    if get_string(service, "spec", "clusterIP") not in ("", "None"):
+        yield place._replace(resource="endpoints"), True
+
+
+_RULES: Final[dict[Relation, _Rule]] = {
+    Relation.PODS: _list_needs_of_pods,
+    Relation.OWNER: _list_owners,
+    Relation.RELEASE: _list_objects_of_release,
+    Relation.DEFINITION: _list_definition,
+    Relation.ENDPOINTS: _list_endpoints,
+}
+
+
+def list_needs(step: UndoStep, kinds: Kinds) -> list[Need]:
+    """What the step's object needs after the undo. Of a revert, only what it needs anew."""
+    needs = _apply_rules(step.place, get_resulting_object(step), kinds)
+    if step.action is UndoAction.REVERT:
+        unchanged = set(_apply_rules(step.place, step.live, kinds))
+        return [need for need in needs if need not in unchanged]
+    if step.is_claim and all(change.is_from_operator for change in step.deletions):
+        # Retaining a disk promises nothing about its PVC's owner.
+        return [need._replace(is_required=False) for need in needs]
+    return needs
+
+
+def get_resulting_object(step: UndoStep) -> JsonObject:
+    """Empty if the step restores nothing, and no earlier run has restored its object."""
+    if step.writes and step.wanted:
+        return step.wanted
+    is_back = step.action in (UndoAction.NOTHING, UndoAction.FINISH) and step.live
+    if not (is_back and step.deletions):
+        return {}
+    if get_list(step.live, "metadata", "ownerReferences"):
+        return step.live
+    # An object is restored without the reference to an owner that is absent.
+    owners = get_list(step.deletions[-1].body, "object", "metadata", "ownerReferences")
+    return {**step.live, "metadata": {**step.live["metadata"], "ownerReferences": owners}}
+
+
+def _apply_rules(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> list[Need]:
+    if not document:
+        return []
+    needs = []
+    for relation, rule in _RULES.items():
+        for needed, is_required in rule(place, document, kinds):
+            # A forged or malformed name must not become part of a URL.
+            if is_valid_place(needed):
+                needs.append(Need(needed, place, relation, is_required))
+    return list(dict.fromkeys(needs))
+
+
+def _locate_beside(place: ObjectLocation, resource: str, name: str) -> ObjectLocation:
+    return ObjectLocation("", "v1", resource, place.namespace, name)
+
+
+def _locate_reference(
+    place: ObjectLocation, reference: Reference, kinds: Kinds
+) -> tuple[ObjectLocation, bool]:
+    """What runs once or comes and goes, such as a Job, is not required."""
+    namespace = reference.namespace or place.namespace
+    needed = kinds.locate(reference.api_version, reference.kind, namespace, reference.name)
+    is_short_lived = needed.qualified_resource in RECREATED_BY_CONTROLLERS
+    return needed, not (is_short_lived or would_creation_start_backup_or_job(needed))

@@ -1,0 +1,93 @@
+"""`undo` judges its result by what the restored objects need, and not by what the history held."""
+
+import json
+import re
+
+import pytest
+
+from tests.controlplane.api import path
+from tests.controlplane.objects import deployment, manifest
+from tests.demo.person import ShellUser
+from tests.e2e._recording import wait_until_recording
+from tests.e2e.test_undo_safety import run_plugin, wait_for_entries
+from tests.support.on_call import create_namespace_undoer
+
+
+@pytest.fixture
+def alice(cluster, tmp_path):
+    return ShellUser.at(cluster.paths, "alice", tmp_path)
+
+
+@pytest.fixture
+def shop(cluster, alice):
+    name = cluster.namespace("shop")
+    run_plugin(alice, f"protect {name} --required 1 --record-deletions Always --yes")
+    wait_until_recording(cluster, name)
+    yield name
+    cluster.api.request("DELETE", path("protectedenvironments", name))
+
+
+def build_user_of_secret(name, secret, kind="Deployment"):
+    workload = deployment(name, kind=kind, replicas=0)
+    [container] = workload["spec"]["template"]["spec"]["containers"]
+    container["envFrom"] = [{"secretRef": {"name": secret}}]
+    return workload
+
+
+def test_release_without_its_cluster_scoped_objects_is_whole_after_the_printed_command(
+    cluster, shop, alice, tmp_path
+):
+    webhooks = manifest("ValidatingWebhookConfiguration", shop)
+    objects = [manifest("ClusterRole", shop), webhooks, manifest("ConfigMap", "settings")]
+    (tmp_path / "chart/templates").mkdir(parents=True)
+    (tmp_path / "chart/Chart.yaml").write_text("apiVersion: v2\nname: web\nversion: 1.0.0\n")
+    (tmp_path / "chart/templates/all.yaml").write_text("\n---\n".join(map(json.dumps, objects)))
+    cluster.helm("alice", "install", "web", tmp_path / "chart", "-n", shop).check_returncode()
+    cluster.helm("alice", "uninstall", "web", "-n", shop).check_returncode()
+    wait_for_entries(cluster, shop, 2)
+    command = f"undo -n {shop} --by alice@example.com --since 1h --yes"
+
+    said = run_plugin(alice, command, code=1)
+    assert re.findall(rf"Missing: (\w+)\S+ {shop},", said) == [
+        "clusterroles",
+        "validatingwebhookconfigurations",
+    ]
+    assert not cluster.api.exists(path("clusterroles", shop))
+    [mend] = re.findall(r"(?m)^ +helm (rollback .*)", said)
+    cluster.helm("alice", *mend.split()).check_returncode()
+    assert cluster.api.exists(path("clusterroles", shop))
+    run_plugin(alice, command)
+    cluster.helm("alice", "uninstall", "web", "-n", shop).check_returncode()
+
+
+def test_service_without_its_hand_written_endpoints_is_no_success(cluster, shop, alice):
+    service = manifest("Service", "db", {"ports": [{"port": 5432}]})
+    subsets = [{"addresses": [{"ip": "192.0.2.10"}], "ports": [{"port": 5432}]}]
+    endpoints = manifest("Endpoints", "db", subsets=subsets)
+    collection = f"/api/v1/namespaces/{shop}/endpoints"
+    cluster.api.create(path("services", namespace=shop), service)
+    cluster.api.create(collection, endpoints)
+    cluster.delete("alice", path("services", "db", namespace=shop)).passed()
+    wait_for_entries(cluster, shop, 1)
+
+    ran = alice.run(f"kubectl countersign undo service/db -n {shop} --yes")
+    # The history has a copy only if the endpoint controller was faster than the API server.
+    if not cluster.api.exists(f"{collection}/db"):
+        assert (ran.code, f"Missing: endpoints {shop}/db" in ran.text) == (1, True), ran.text
+        cluster.api.create(collection, endpoints)
+    run_plugin(alice, f"undo service/db -n {shop} --yes")
+
+
+def test_person_on_call_who_may_not_read_a_needed_secret_succeeds(cluster, tmp_path):
+    name = cluster.namespace("shop")
+    cluster.api.create(path("secrets", namespace=name), manifest("Secret", "key"))
+    web = path("deployments", "web", namespace=name)
+    cluster.api.create(path("deployments", namespace=name), build_user_of_secret("web", "key"))
+    containers = [{"name": "main", "image": "web:broken"}]
+    cluster.patch(
+        "kiro", web, {"spec": {"template": {"spec": {"containers": containers}}}}
+    ).passed()
+    wait_for_entries(cluster, name, 1)
+    person = create_namespace_undoer(cluster, name, tmp_path)
+    said = run_plugin(person, f"undo --by kiro -n {name} --yes")
+    assert f"could not read with your credentials: secrets {name}/key" in said
