@@ -10,12 +10,67 @@ from tempfile import TemporaryDirectory
 
 from tests.compatibility._stored import STORED
 from tests.compatibility.released import LATEST, unpack
+from tests.controlplane import people, waiting
 from tests.controlplane.api import OURS, Json, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
+from tests.controlplane.objects import pod
 from tests.e2e import _life, _versions
+from tests.e2e._recording import wait_until_recording
 
 PREFIX = "shop"
+PRUNED = f"{PREFIX}-pruned"
+BOUND = f"{PREFIX}-bound"
+
+
+def store_deletion_by_a_person(plugin: _versions.Plugin) -> None:
+    """Records and retains everything in two namespaces, and deletes one of them."""
+    cluster = plugin.cluster
+    for name in (PRUNED, BOUND):
+        _versions.create_namespace(cluster, name)
+        _versions.create_volume(cluster, name, None)
+        pvc = path("persistentvolumeclaims", "data", namespace=name)
+        cluster.api.patch(pvc, {"metadata": {"annotations": {"serial": "1"}}})
+        always = "--retain-volumes Always --record-deletions Always"
+        plugin.succeed("alice", f"protect {name} --required 1 {always} --yes")
+        wait_until_recording(cluster, name)
+        _wait_until_retained(cluster, name)
+    cluster.delete_namespace("admin", PRUNED).passed()
+    cluster.api.wait_gone(path("namespaces", PRUNED), timeout=120)
+    waiting.until(
+        lambda: any(
+            record["metadata"]["name"].startswith("released-")
+            for record in _list(cluster, "ConfigMap", NAMESPACE)
+        ),
+        "the released volume was to get its record",
+    )
+
+
+def _wait_until_retained(cluster: Cluster, volume: str) -> None:
+    url = path("persistentvolumes", volume)
+    waiting.until(
+        lambda: cluster.api.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Retain",
+        f"the volume {volume} was to be retained",
+    )
+
+
+def store_work_of_a_shared_agent(cluster: Cluster) -> None:
+    """Leaves an `exec`, and a request with dependents that has one of its two approvals."""
+    namespace = f"{PREFIX}-shared"
+    _versions.create_namespace(cluster, namespace)
+    identity = people.identity("team")
+    identity["spec"]["shared"] = True
+    cluster.api.create(path("agentidentities"), identity)
+    agent = cluster.new_agent("team")
+    request = cluster.delete(agent, path("deployments", "api", namespace=namespace)).held()
+    cluster.approve(request)
+    cluster.wait_for_status(request, lambda status: status.get("approvals"), "an approval")
+
+    pods = path("pods", namespace=namespace)
+    cluster.api.create(pods, pod("shell"))
+    # This fails only after admission, because the pod has no node.
+    cluster.send(agent, "POST", f"{pods}/shell/exec", command="sh", stdout="true")
+    waiting.until(lambda: _versions.list_entries(cluster, namespace), "the exec was to be recorded")
 
 
 def list_history(cluster: Cluster) -> list[Json]:
@@ -27,6 +82,7 @@ def list_history(cluster: Cluster) -> list[Json]:
     found += _list(cluster, "ConfigMap", NAMESPACE, f"{OURS}/kept")
     found += _list(cluster, "PersistentVolume")
     found += _list(cluster, "Namespace")
+    found += _list(cluster, "PersistentVolumeClaim", BOUND)
     for namespace in (_versions.HISTORY, f"{PREFIX}-changed", f"{PREFIX}-undone"):
         found += _list(cluster, "ConfigMap", namespace, f"{OURS}/namespace!=probe")
         found += _list(cluster, "Secret", namespace)
@@ -51,6 +107,8 @@ def record_samples(scratch: Path) -> None:
         _versions.install(cluster, tree)
         plugin = _versions.Plugin(cluster, tree / "controller", scratch)
         _versions.store(plugin, PREFIX)
+        store_deletion_by_a_person(plugin)
+        store_work_of_a_shared_agent(cluster)
         _write(target / "history.json", list_history(cluster))
         _write(target / "objects.json", _versions.list_custom_resources(cluster))
         (target / "decisions.log").write_text(_versions.read_whole_log(cluster))

@@ -84,6 +84,13 @@ def test_suspension_by_an_earlier_version_is_read_whole_and_counts_as_enforced(c
     assert v1alpha1.parse_agent_identity(identity).suspension == suspension
 
 
+def test_shared_agent_and_the_dependents_of_its_request_are_read() -> None:
+    objects = {each["metadata"]["name"]: each for each in load_stored_objects("772cfd4c")}
+    assert v1alpha1.parse_agent_identity(objects["team"]).shared
+    request = v1alpha1.parse_change_request(objects["delete-deployments-shop-shared-api-c93489a0"])
+    assert request.losses.dependents is not None
+
+
 @pytest.mark.parametrize("commit", SAMPLED)
 def test_operator_records_of_earlier_versions_can_be_verified_and_shown(
     commit: str, capsys: pytest.CaptureFixture[str]

@@ -99,7 +99,8 @@ def test_every_history_entry_of_a_release_opens_with_its_body(commit, monkeypatc
         if name.startswith("change-") and LABEL_FINISHED not in each["metadata"]["labels"]
     }
     assert {each.entry.name for each in changes} == stored
-    assert [each.entry.lost for each in changes if each.entry.lost] == []
+    # An `exec` never has a body.
+    assert {each.entry.operation for each in changes if each.entry.lost} <= {"CONNECT"}
 
 
 @pytest.mark.parametrize("commit", SAMPLED)
