@@ -1,9 +1,8 @@
-"""The retention record of an approved deletion, and the annotation on its retained volumes.
+"""A PersistentVolume, and the annotation that it has while a deletion record retains it.
 
-`undo` needs both to restore the data (docs/reference/decision-rules.md, Retention of deleted data).
+`undo` needs it to restore the data (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
@@ -13,20 +12,9 @@ from countersign.api.advance_retention import (
     has_advance_label,
     read_advance_retention,
 )
-from countersign.api.names import (
-    ANNOTATION_DISCARD,
-    ANNOTATION_KEPT,
-    ANNOTATION_REVOKED,
-    ANNOTATION_UNDO,
-    ANNOTATION_UNDONE,
-    ANNOTATION_UNUSED,
-    LABEL_KEPT,
-    OWN_WORK_PREFIX,
-    RELEASED_PREFIX,
-)
+from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.api.types import Target
 from countersign.kube.document import (
-    Json,
     JsonObject,
     get_list,
     get_mapping,
@@ -40,18 +28,6 @@ from countersign.kube.document import (
 from countersign.kube.times import parse_time, render_time
 
 RETAIN: Final = "Retain"
-INVENTORY_KEY: Final = "inventory"
-"""The ConfigMap key with the objects that the operator saw (features/undo/history/inventory.py)."""
-LOST_KEY: Final = "lost"
-"""The ConfigMap key with a JSON list of the objects that are missing from the history.
-
-It is added after the deletion.
-"""
-OBJECTS_KEY: Final = "objects.json.gz"
-"""The ConfigMap key with the PVCs, as a JSON list of manifests.
-
-Earlier versions also stored other kinds there.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,49 +124,6 @@ class Volume:
         return f"{self.namespace}/{self.claim}"
 
 
-@dataclass(frozen=True, slots=True)
-class ListedVolume:
-    """A volume's entry in a retention record."""
-
-    name: str
-    claim: str
-    """The PVC, as NAMESPACE/NAME."""
-    size: str
-    uid: str
-    """The UID of the PVC."""
-    policy: str
-    """The reclaim policy that the volume had before."""
-
-
-@dataclass(frozen=True, slots=True)
-class RetentionRecord:
-    """The record of a deletion whose data is retained."""
-
-    name: str
-    uid: str
-    approved: datetime
-    until: datetime
-    volumes: tuple[ListedVolume, ...]
-    details: JsonObject
-    """All fields of the record's JSON except `volumes`."""
-    undo: tuple[str, ...] = ()
-    """The UIDs of the namespaces into which the data should be restored."""
-    undone: datetime | None = None
-    discard: bool = False
-    revoked: bool = False
-    unused: bool = False
-    awaits_check: bool = False
-    """True if the record has an inventory, but does not yet list what the history is missing."""
-
-    @property
-    def is_for_deletion_by_creator(self) -> bool:
-        return self.name.startswith(OWN_WORK_PREFIX)
-
-    @property
-    def is_for_released_volume(self) -> bool:
-        return self.name.startswith(RELEASED_PREFIX)
-
-
 def parse_volume(document: JsonObject) -> Volume:
     spec, claim = get_mapping(document, "spec"), get_mapping(document, "spec", "claimRef")
     marked = LABEL_KEPT in get_string_map(document, "metadata", "labels")
@@ -235,39 +168,6 @@ def _find_policy_manager(volume: JsonObject) -> str:
     return ""
 
 
-def parse_retention_record(document: JsonObject) -> RetentionRecord | None:
-    """Parse a ConfigMap. Return None if it is not a valid retention record."""
-    notes = get_string_map(document, "metadata", "annotations")
-    if LABEL_KEPT not in get_string_map(document, "metadata", "labels"):
-        return None
-    data = get_mapping(document, "data")
-    try:
-        written = parse_json(get_string(document, "data", "record"))
-        return RetentionRecord(
-            name=get_name(document),
-            uid=get_uid(document),
-            approved=parse_time(get_string(written, "approved")),
-            until=parse_time(get_string(written, "until")),
-            volumes=tuple(
-                ListedVolume(
-                    **{member: get_string(each, member) for member in ListedVolume.__slots__}
-                )
-                for each in get_list(written, "volumes")
-            ),
-            undo=tuple(
-                filter(None, (uid.strip() for uid in notes.get(ANNOTATION_UNDO, "").split(",")))
-            ),
-            undone=parse_time(notes[ANNOTATION_UNDONE]) if ANNOTATION_UNDONE in notes else None,
-            discard=notes.get(ANNOTATION_DISCARD) == "true",
-            revoked=ANNOTATION_REVOKED in notes,
-            unused=ANNOTATION_UNUSED in notes,
-            awaits_check=INVENTORY_KEY in data and LOST_KEY not in data,
-            details={key: value for key, value in written.items() if key != "volumes"},
-        )
-    except ValueError:
-        return None
-
-
 def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
     """Parse the annotation on a retained volume.
 
@@ -278,32 +178,12 @@ def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
         until = parse_time(get_string(found, "until"))
     except ValueError:
         return None
-    claim: Mapping[str, str] = {
-        member: get_string(found, "claim", member) for member in ("namespace", "name", "uid")
-    }
-    policy, record = get_string(found, "policy"), get_string(found, "record")
-    whole = all((*claim.values(), policy, record))
-    return (
-        RetentionAnnotation(
-            claim["namespace"],
-            claim["name"],
-            claim["uid"],
-            policy,
-            record,
-            until,
-            get_string(found, "maker"),
-        )
-        if whole
-        else None
-    )
-
-
-def build_retention_record_entry(volume: Volume) -> Json:
-    """Return the retention record's entry for a volume that is newly or already retained."""
-    return {
-        "name": volume.name,
-        "claim": volume.namespaced_pvc_name,
-        "size": volume.size,
-        "uid": volume.claim_uid,
-        "policy": volume.original_policy,
-    }
+    namespace = get_string(found, "claim", "namespace")
+    claim = get_string(found, "claim", "name")
+    uid = get_string(found, "claim", "uid")
+    policy = get_string(found, "policy")
+    record = get_string(found, "record")
+    if not all((namespace, claim, uid, policy, record)):
+        return None
+    creator = get_string(found, "maker")
+    return RetentionAnnotation(namespace, claim, uid, policy, record, until, creator)

@@ -11,7 +11,6 @@ from threading import RLock
 from urllib.parse import parse_qs, unquote
 
 from countersign.api.names import API_VERSION
-from countersign.api.retained_volumes import INVENTORY_KEY
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.apply import journal
 from countersign.features.undo.cli.changes import show_changes
@@ -27,6 +26,7 @@ from countersign.features.undo.history.storage import (
     build_entry_config_map,
     build_secret_for_entry_body,
 )
+from countersign.features.undo.volumes.record import INVENTORY_KEY
 from countersign.kube.document import get_list, get_mapping, get_namespace, get_string, get_uid
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import HOME, FakeRetentionCluster, build_manifest

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from countersign.api.retained_volumes import LOST_KEY
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.apply import journal
+from countersign.features.undo.volumes.record import LOST_KEY
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._history import (
     CONFLICT,

@@ -10,7 +10,6 @@ itself, so `undo` can detect missing entries and rule out forged ones.
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from countersign.api.retained_volumes import INVENTORY_KEY, LOST_KEY
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.fields import compute_digest, strip_metadata_and_status
 from countersign.features.undo.history.manifests import build_restore_manifest
@@ -23,18 +22,6 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
-
-__all__ = [
-    "INVENTORY_KEY",
-    "LOST_KEY",
-    "InventoryItem",
-    "build_inventory_item",
-    "compute_contents_digest",
-    "find_objects_missing_from_history",
-    "is_object_listed_in_inventory",
-    "parse_inventory",
-    "render_inventory",
-]
 
 
 class InventoryItem(NamedTuple):

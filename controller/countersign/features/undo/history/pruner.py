@@ -10,13 +10,9 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.history import get_history_namespace
-from countersign.api.retained_volumes import RetentionRecord
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.approved_deletions import (
-    ApprovedDeletionScope,
-    parse_deletion_scope,
-)
+from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.entry import (
     ALWAYS,
     CONNECT,
@@ -44,6 +40,7 @@ from countersign.features.undo.history.shares import (
     parse_full_shares,
     select_first_copies,
 )
+from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import METADATA_ONLY, Api, Clock, NotFoundError
 from countersign.kube.document import (
@@ -131,14 +128,12 @@ class HistoryPruneReconciler:
         """When the deletion of this object was last recorded."""
         return self._deleted.get(uid)
 
-    async def erase_history_of_deleted_object(self, deletion_record: RetentionRecord) -> None:
+    async def erase_history_of_deleted_object(self, deletion_record: DeletionRecord) -> None:
         """Delete all history entries of a discarded target, including its earlier changes.
 
         Raises CountersignError.
         """
-        if signed := parse_deletion_scope(
-            deletion_record.details, is_approval_unused=deletion_record.unused
-        ):
+        if signed := deletion_record.scope:
             self._watches.check([self.path])
             await run_in_batches(
                 [each for each in self._entries.values() if signed.involves_deleted_object(each)],
@@ -239,7 +234,7 @@ class HistoryPruneReconciler:
     def _pair_entries_with_deletion_records(self) -> list[tuple[HistoryEntry, str]]:
         by_uid: defaultdict[str, list[tuple[str, ApprovedDeletionScope]]] = defaultdict(list)
         for name, record in self._objects.records.items():
-            if signed := parse_deletion_scope(record.details, is_approval_unused=record.unused):
+            if signed := record.scope:
                 for uid in signed.uids:
                     by_uid[uid].append((name, signed))
 

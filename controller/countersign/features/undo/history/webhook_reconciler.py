@@ -12,7 +12,6 @@ from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import may_own_lasting_objects
 from countersign.features.undo.history.always_scope import AlwaysScope
-from countersign.features.undo.history.approved_deletions import parse_deletion_scope
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_PATH,
     ApprovedDeletionTargets,
@@ -28,7 +27,6 @@ from countersign.kube.document import (
     Json,
     JsonObject,
     get_list,
-    get_mapping,
     get_name,
     get_string,
     get_uid,
@@ -232,25 +230,21 @@ class HistoryWebhookReconciler:
             else {}
         )
         for name, record in self._objects.records.items():
-            if (
-                signed := parse_deletion_scope(record.details, is_approval_unused=record.unused)
-            ) is None:
+            signed = record.scope
+            if signed is None:
                 continue
-            may_begin = (
-                not (record.unused or record.revoked or record.undo) and now <= signed.usable
-            )
+            has_ended = record.is_unused or record.is_revoked or record.restoring_into
+            may_begin = not has_ended and now <= signed.usable
             deleted = ApprovedDeletionTargets(
                 frozenset(
                     by_uid[uid].name
                     for uid in signed.uids
-                    if uid in by_uid and (may_begin or (by_uid[uid].deleting and not record.unused))
+                    if uid in by_uid
+                    and (may_begin or (by_uid[uid].deleting and not record.is_unused))
                 )
             )
-            target = get_mapping(record.details, "target")
-            kind, uid = (
-                GroupResource(get_string(target, "group"), get_string(target, "resource")),
-                get_string(target, "uid"),
-            )
+            kind = GroupResource(record.target.group, record.target.resource)
+            uid = record.target_uid
             if (
                 now <= signed.usable + _GARBAGE_COLLECTION_GRACE
                 and kind != NAMESPACES
@@ -259,7 +253,7 @@ class HistoryWebhookReconciler:
                 deleted = replace(
                     deleted,
                     owners=signed.uids - by_uid.keys() | {uid},
-                    owner_namespaces=frozenset({get_string(target, "namespace")}),
+                    owner_namespaces=frozenset({record.target.namespace}),
                 )
             recorded = self._deleted_at(uid)
             began = (

@@ -21,7 +21,7 @@ from functools import cache, partial
 from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import AdvanceRetention
-from countersign.api.retained_volumes import RETAIN, RetentionRecord, Volume
+from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.volumes.advance_plan import (
@@ -33,6 +33,7 @@ from countersign.features.undo.volumes.advance_plan import (
 )
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.copy_cache import CopyCache
+from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.resets import ResetTracker
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
@@ -125,7 +126,7 @@ class AdvanceRetentionReconciler:
         self,
         volume: Volume,
         wanted: AdvanceRetention,
-        records: Sequence[RetentionRecord],
+        records: Sequence[DeletionRecord],
         now: datetime,
     ) -> _Write | None:
         """Plans the write for a bound volume that is retained, or whose retention is ending.
@@ -146,7 +147,7 @@ class AdvanceRetentionReconciler:
         self,
         volume: Volume,
         period: timedelta,
-        records: Sequence[RetentionRecord],
+        records: Sequence[DeletionRecord],
         snapshot: Snapshot,
         now: datetime,
     ) -> _Write | None:
@@ -215,12 +216,12 @@ def _find_covering_environments(
 
 
 def _group_records_by_volume(
-    records: Mapping[str, RetentionRecord],
-) -> Mapping[str, Sequence[RetentionRecord]]:
+    records: Mapping[str, DeletionRecord],
+) -> Mapping[str, Sequence[DeletionRecord]]:
     """The records that retain each volume. volumes/release.py deletes those that have expired."""
-    grouped: defaultdict[str, list[RetentionRecord]] = defaultdict(list)
+    grouped: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
     for record in records.values():
-        if not record.unused:
+        if not record.is_unused:
             for listed in record.volumes:
                 grouped[listed.name].append(record)
     return grouped

@@ -6,9 +6,9 @@ A record may be written a day before its PVC is deleted, and a week before its n
 import logging
 from typing import Final
 
-from countersign.api.retained_volumes import RetentionRecord
 from countersign.features.undo.volumes.copies import Copy
 from countersign.features.undo.volumes.copy_cache import CopyCache
+from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import ApiError
 from countersign.kube.document import get_string
@@ -31,22 +31,21 @@ class CopyUpdateReconciler:
         outdated = [each for each in records if self._needs_update(each)]
         await run_in_batches(outdated[:_MAX_RECORDS_PER_PASS], self._update)
 
-    def _needs_update(self, record: RetentionRecord) -> bool:
-        if "omitted" not in record.details:
+    def _needs_update(self, record: DeletionRecord) -> bool:
+        if record.omitted is None:
             return False  # An earlier version wrote it, so it could not say what an update cuts.
-        if record.details.get("savedBeforeTrigger"):
+        if record.is_saved_before_trigger:
             return False  # A later copy has the label or annotation for which a tool deletes it.
         changed = set(self._list_copies(record)) - self._saved[record.uid]
         return bool(changed) and self._cache.may_update(record.uid, changed)
 
-    def _list_copies(self, record: RetentionRecord) -> list[Copy]:
+    def _list_copies(self, record: DeletionRecord) -> list[Copy]:
         found = [self._cache.get_last_seen(each.claim, each.uid) for each in record.volumes]
-        name = get_string(record.details, "target", "namespace")
-        uid = get_string(record.details, "namespace", "uid")
-        found.append(self._cache.get_last_seen(f"/{name}", uid))
+        uid = get_string(record.namespace_metadata, "uid")
+        found.append(self._cache.get_last_seen(f"/{record.target.namespace}", uid))
         return [each for each in found if each]
 
-    async def _update(self, record: RetentionRecord) -> None:
+    async def _update(self, record: DeletionRecord) -> None:
         copies = self._list_copies(record)
         self._cache.count_update(record.uid)
         try:

@@ -9,12 +9,10 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.retained_volumes import RetentionRecord
 from countersign.api.status import build_retention_status_fields, read_retention_from_status
 from countersign.api.types import ChangeRequest, Target
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.approved_deletions import parse_deletion_scope
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.inventory import (
     InventoryItem,
@@ -22,6 +20,7 @@ from countersign.features.undo.history.inventory import (
     find_objects_missing_from_history,
 )
 from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
+from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, Clock
 from countersign.kube.document import get_name, get_string, get_uid
@@ -135,21 +134,21 @@ class LossReportReconciler:
         Raises CountersignError.
         """
         self._objects.check()
-        for record in list(filter(_needs_check_for_lost_objects, self._objects.records.values())):
-            namespace = snapshot.namespaces.get(get_string(record.details, "target", "name"))
-            if namespace is None or namespace.meta.uid != get_string(
-                record.details, "target", "uid"
-            ):
+        for record in list(self._objects.records.values()):
+            is_awaited = record.awaits_check and not (record.is_unused or record.is_discarded)
+            if not (is_awaited and record.is_namespace):
+                continue
+            namespace = snapshot.namespaces.get(record.target.name)
+            if namespace is None or namespace.meta.uid != record.target_uid:
                 await self._report_unrecorded_objects(record, snapshot)
 
-    async def _report_unrecorded_objects(self, record: RetentionRecord, snapshot: Snapshot) -> None:
-        signed = parse_deletion_scope(record.details, is_approval_unused=record.unused)
-        found = await self._entries(get_string(record.details, "target", "name"))
+    async def _report_unrecorded_objects(self, record: DeletionRecord, snapshot: Snapshot) -> None:
+        signed = record.scope
+        found = await self._entries(record.target.name)
         entries = [each for each in found if signed and signed.involves_deleted_object(each)]
         whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
-        absent = find_objects_missing_from_history(
-            await self._objects.fetch_deleted_object_inventory(record), entries
-        )
+        inventory = await self._objects.fetch_inventory(record)
+        absent = find_objects_missing_from_history(inventory, entries)
         emptied = [
             each
             for each in entries
@@ -180,14 +179,6 @@ class LossReportReconciler:
         await self._objects.record_lost_object_names(
             record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unlisted]
         )
-
-
-def _needs_check_for_lost_objects(deletion_record: RetentionRecord) -> bool:
-    return (
-        deletion_record.awaits_check
-        and not (deletion_record.unused or deletion_record.discard)
-        and get_string(deletion_record.details, "target", "resource") == NAMESPACES.resource
-    )
 
 
 def _truncate_names(names: Sequence[str], limit: int) -> list[str]:

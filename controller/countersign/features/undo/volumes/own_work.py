@@ -10,21 +10,17 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.names import OWN_WORK_PREFIX, PERSON_PREFIX
-from countersign.api.retained_volumes import (
-    RETAIN,
-    RetentionRecord,
-    Volume,
-    build_retention_record_entry,
-)
+from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.cache.views import LiveReader, LiveReadQuery
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_own_work_period, get_own_work_retention
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.volumes.copies import copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
-from countersign.features.undo.volumes.store import RetentionStore
+from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
+from countersign.features.undo.volumes.store import RetentionStore, build_recorded_volume
 from countersign.kube.api import Clock
-from countersign.kube.document import get_list, get_string
-from countersign.kube.times import render_time
+from countersign.kube.document import get_owner_uids, get_string
 
 # the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
 # limit the number of disks
@@ -109,25 +105,20 @@ class OwnWorkRetainer:
         if not (claim and creator):
             self._not_own_work.add(volume)
             return
-        contents = {
-            "target": {
-                member: getattr(target, member)
-                for member in ("group", "resource", "namespace", "name", "uid")
-            },
-            "requester": creator.removeprefix(PERSON_PREFIX),
-            "signers": [],
-            "approved": render_time(self._clock.now()),
-            "until": render_time(retain_until),
-            "volumes": [build_retention_record_entry(volume)],
-            "owners": [
-                get_string(each, "uid") for each in get_list(claim, "metadata", "ownerReferences")
-            ],
-            "omitted": [],
-        }
+        record = DeletionRecord(
+            name=name,
+            target=ObjectLocation("", "", target.resource, target.namespace, target.name),
+            target_uid=target.uid,
+            requester=creator.removeprefix(PERSON_PREFIX),
+            approved=self._clock.now(),
+            until=retain_until,
+            volumes=[build_recorded_volume(volume)],
+            owners=sorted(get_owner_uids(claim)),
+        )
         copies = [copy_claim(claim)]
         if namespace := self._copies.get_namespace(volume.namespace):
             copies.append(namespace)
-        await self._objects.write_deletion_record(name, contents, copies, environments)
+        await self._objects.write_deletion_record(record, copies, environments)
         await self._objects.retain_volume(
             self._objects.volumes.get(volume.name, volume), name, retain_until, creator
         )
@@ -135,7 +126,7 @@ class OwnWorkRetainer:
     async def _release_volumes_over_limit(self) -> None:
         """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""
         now = self._clock.now()
-        released: defaultdict[str, list[tuple[RetentionRecord, Volume, str]]] = defaultdict(list)
+        released: defaultdict[str, list[tuple[DeletionRecord, Volume, str]]] = defaultdict(list)
         for volume in self._objects.volumes.values():
             record = (
                 self._objects.records.get(volume.retention.record) if volume.retention else None
@@ -143,13 +134,11 @@ class OwnWorkRetainer:
             if (
                 volume.retention
                 and record
-                and record.is_for_deletion_by_creator
-                and not record.undo
+                and record.kind is RecordKind.OWN_WORK
+                and not record.restoring_into
                 and volume.phase == "Released"
             ):
-                released[get_string(record.details, "requester")].append(
-                    (record, volume, volume.retention.policy)
-                )
+                released[record.requester].append((record, volume, volume.retention.policy))
         for released_volume in released.values():
             for record, volume, policy in sorted(
                 released_volume,

@@ -11,26 +11,23 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES, PVCS, must_count_losses
-from countersign.api.retained_volumes import (
-    RETAIN,
-    ListedVolume,
-    RetentionRecord,
-    Volume,
-    build_retention_record_entry,
-)
+from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossList
 from countersign.api.types import ChangeRequest
-from countersign.cache.owners import is_ephemeral_pvc
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_retention_period, has_cascading_deletions
+from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.inventory import render_inventory
 from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
 from countersign.features.undo.volumes.copies import copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.copy_updates import CopyUpdateReconciler
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
+from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
 from countersign.features.undo.volumes.release import IN_FLIGHT, VolumeReleaseReconciler
 from countersign.features.undo.volumes.status import (
     describe_loss_if_history_unwritable,
@@ -40,11 +37,14 @@ from countersign.features.undo.volumes.status import (
     select_load_balancer_losses,
     summarize_volume_count_and_size,
 )
-from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
+from countersign.features.undo.volumes.store import (
+    RetentionStore,
+    build_recorded_volume,
+    run_in_batches,
+)
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import Json, get_list, get_mapping, get_uid
+from countersign.kube.document import get_uid
 from countersign.kube.durations import render_duration
-from countersign.kube.times import render_time
 from countersign.operator.status import StatusWriter
 
 _TIMEOUT_SECONDS: Final = 10.0
@@ -59,7 +59,7 @@ class HistoryHooks:
     """Whether the history records the contents of Secrets."""
     covers_deletion: Callable[[str], bool]
     """Whether the history webhook will see every object deleted under this change request."""
-    erase: Callable[[RetentionRecord], Awaitable[None]]
+    erase: Callable[[DeletionRecord], Awaitable[None]]
     """Deletes the history entries that belong to a deletion record."""
     get_write_error: Callable[[], Awaitable[str]]
     """Why the history cannot be written, according to a recent dry-run write; "" if it can."""
@@ -217,46 +217,42 @@ class RetentionReconciler:
         ):
             return planned_retention
         record = self._objects.records.get(name)
-        if record and record.undo:
+        if record and record.restoring_into:
             # somebody is undoing the deletion, and new PVCs are bound to the volumes
             return planned_retention
         affected_volumes = await self._find_affected_volumes(change_request)
         if not affected_volumes and not self._describe_recorded_objects(change_request):
             return planned_retention
-        until = max(record.until, approval_expiry + span) if record else approval_expiry + span
-        listed = {each.name for each in record.volumes} if record else set()
+        until = approval_expiry + span
+        if record:
+            until = max(record.until, until)
         if (
             record is None
             or record.until < until
-            or record.unused
-            or "history" not in record.details
-            or get_mapping(record.details, "history").get("promised", True) != is_promised
-            or not {each.name for each in affected_volumes} <= listed
+            or record.is_unused
+            or record.scope is None
+            or record.scope.promised != is_promised
+            or not {volume.name for volume in affected_volumes} <= set(record.volume_names)
         ):
-            owned = [
-                each.meta.uid
-                for each in snapshot.namespaces.values()
-                if change_request.target.uid in each.owners
-            ]
-            owned += [each.uid for each in change_request.dependents.besides_pvcs]
-            # Widen the period in which deletions count as part of the approved one at both ends,
-            # also to allow for clock skew.
-            since, usable = (
-                (change_request.meta.created or self._clock.now()) - IN_FLIGHT,
-                approval_expiry + IN_FLIGHT,
+            target = change_request.target
+            wanted = DeletionRecord(
+                name=name,
+                target=ObjectLocation(
+                    target.group, "", target.resource, target.namespace, target.name
+                ),
+                target_uid=target.uid,
+                requester=change_request.requester.username,
+                approved=self._clock.now(),
+                until=until,
+                volumes=list(map(build_recorded_volume, affected_volumes)),
+                signers=approvers,
+                scope=self._build_scope(
+                    change_request, snapshot, approval_expiry, is_promised=is_promised
+                ),
+                is_saved_before_trigger=target.kind == PVCS
+                and change_request.is_triggered_deletion,
             )
-            history = {
-                "uids": [change_request.target.uid, *owned],
-                "since": render_time(since),
-                "usable": render_time(usable),
-                **({} if is_promised else {"promised": False}),
-            }
-            await self._write_deletion_record(
-                change_request,
-                {"signers": list(approvers), "until": render_time(until), "history": history},
-                record,
-                affected_volumes,
-            )
+            await self._write_deletion_record(change_request, wanted, record)
         await run_in_batches(
             [each for each in affected_volumes if self._volume_needs_retaining(each, name, until)],
             lambda volume: self._objects.retain_volume(volume, name, until),
@@ -311,66 +307,45 @@ class RetentionReconciler:
             self._owned[change_request.meta.name] = (now, claims)
         return [each for each in bound if each.namespaced_pvc_name in claims]
 
+    def _build_scope(
+        self, request: ChangeRequest, snapshot: Snapshot, expiry: datetime, *, is_promised: bool
+    ) -> ApprovedDeletionScope:
+        uids = {request.target.uid, *(owned.uid for owned in request.dependents.besides_pvcs)}
+        for namespace in snapshot.namespaces.values():
+            if request.target.uid in namespace.owners:
+                uids.add(namespace.meta.uid)
+        # The period is widened at both ends, also to allow for clock skew.
+        return ApprovedDeletionScope(
+            uids=frozenset(uids),
+            requester=request.requester.username,
+            since=(request.meta.created or self._clock.now()) - IN_FLIGHT,
+            usable=expiry + IN_FLIGHT,
+            unused=False,
+            promised=is_promised,
+        )
+
     async def _write_deletion_record(
-        self,
-        change_request: ChangeRequest,
-        extra_fields: Json,
-        deletion_record: RetentionRecord | None,
-        affected_volumes: Sequence[Volume],
+        self, request: ChangeRequest, record: DeletionRecord, existing: DeletionRecord | None
     ) -> None:
         """Write the deletion record, or add to the existing one."""
-        name, target, uids = (
-            change_request.meta.name,
-            change_request.target,
-            {each.claim_uid for each in affected_volumes},
-        )
-        claims = [
-            copy_claim(claim)
-            for namespace in sorted({each.namespace for each in affected_volumes})
-            async for part in self._api.list_pages(
-                f"/api/v1/namespaces/{namespace}/{PVCS.resource}", timeout=_TIMEOUT_SECONDS
-            )
-            for claim in part.objects
-            if get_uid(claim) in uids and (target.kind == PVCS or not is_ephemeral_pvc(claim))
-        ]
-        listed = {
-            each.name: _render_listed_volume(each)
-            for each in (deletion_record.volumes if deletion_record else ())
-        }
-        contents = {
-            "request": name,
-            "target": {
-                member: getattr(target, member)
-                for member in ("group", "resource", "namespace", "name", "uid")
-            },
-            "requester": change_request.requester.username,
-            "approved": render_time(self._clock.now()),
-            "volumes": list(
-                (
-                    listed
-                    | {each.name: build_retention_record_entry(each) for each in affected_volumes}
-                ).values()
-            ),
-            "omitted": get_list(deletion_record and deletion_record.details, "omitted"),
-            # Only older versions of the kubectl plugin show this field.
-            "notCopied": [
-                "everything but claims: a newer kubectl countersign brings the rest back"
-            ],
-            **extra_fields,
-        }
-        if target.kind == PVCS and change_request.is_triggered_deletion:
-            contents["savedBeforeTrigger"] = True
+        uids = {volume.uid for volume in record.volumes}
+        claims = []
+        for namespace in sorted({volume.claim.partition("/")[0] for volume in record.volumes}):
+            path = f"/api/v1/namespaces/{namespace}/{PVCS.resource}"
+            async for page in self._api.list_pages(path, timeout=_TIMEOUT_SECONDS):
+                claims += [copy_claim(claim) for claim in page.objects if get_uid(claim) in uids]
+        if request.target.kind != PVCS:
+            claims = [claim for claim in claims if not claim.is_ephemeral]
+        if existing:
+            volumes = {volume.name: volume for volume in (*existing.volumes, *record.volumes)}
+            record = record._replace(volumes=list(volumes.values()), omitted=existing.omitted or ())
         # List the objects to be deleted only once: a later list could miss what the deletion has
         # already removed.
-        inventory = (
-            await list_objects_deleted_with_target(self._api, self._live, change_request)
-            if (deletion_record is None or deletion_record.unused)
-            and self._describe_recorded_objects(change_request)
-            else []
-        )
-        await self._objects.write_deletion_record(
-            name, contents, claims, change_request.environments, inventory
-        )
+        if (existing is None or existing.is_unused) and self._describe_recorded_objects(request):
+            inventory = await list_objects_deleted_with_target(self._api, self._live, request)
+            if inventory:
+                record = record._replace(inventory=render_inventory(inventory))
+        await self._objects.write_deletion_record(record, claims, request.environments)
 
     def _volume_needs_retaining(
         self, volume: Volume, deletion_record_name: str, retain_until: datetime
@@ -393,7 +368,7 @@ class RetentionReconciler:
         return (
             ours is None
             or other is None
-            or other.is_for_deletion_by_creator
+            or other.kind is RecordKind.OWN_WORK
             or (other.approved, other.name) < (ours.approved, ours.name)
         )
 
@@ -414,7 +389,3 @@ class RetentionReconciler:
             finally:
                 await self._release.reconcile(snapshot)
         await self._copy_updates.reconcile()
-
-
-def _render_listed_volume(volume: ListedVolume) -> Json:
-    return {member: getattr(volume, member) for member in ListedVolume.__slots__}

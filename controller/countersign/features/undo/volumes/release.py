@@ -13,12 +13,13 @@ from typing import Final
 from countersign.api.names import ANNOTATION_UNDONE, ANNOTATION_UNUSED, UNDONE
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.retained_volumes import ListedVolume, RetentionRecord, Volume
+from countersign.api.retained_volumes import Volume
 from countersign.api.retention import Retention
 from countersign.api.status import build_retention_status_fields, read_change_request_progress
 from countersign.api.types import ChangeRequest, Target
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.kube.document import Json, get_string, get_uid
@@ -48,7 +49,7 @@ class VolumeReleaseReconciler:
         live: LiveReader,
         statuses: StatusWriter,
         objects: RetentionStore,
-        erase: Callable[[RetentionRecord], Awaitable[None]],
+        erase: Callable[[DeletionRecord], Awaitable[None]],
     ) -> None:
         """`erase` deletes the history entries that belong to a deletion record."""
         self._erase = erase
@@ -109,7 +110,7 @@ class VolumeReleaseReconciler:
             if record
             else max(each.retention.until for each in volumes if each.retention)
         )
-        if record and change_request and (record.undo or record.revoked):
+        if record and change_request and (record.restoring_into or record.is_revoked):
             ended = Condition(
                 UNDONE,
                 holds=True,
@@ -119,9 +120,9 @@ class VolumeReleaseReconciler:
             await self._statuses.write_status(
                 StatusReport("changerequests", change_request.meta, (ended,), {})
             )
-        if record and record.undo and not record.undone:
+        if record and record.restoring_into and not record.is_undone:
             until += _UNDO_GRACE_PERIOD
-        if record and record.discard:
+        if record and record.is_discarded:
             self._discarded[name] = now
             await self._erase(record)
             await run_in_batches(volumes, self._restore_volume_reclaim_policy)
@@ -137,21 +138,21 @@ class VolumeReleaseReconciler:
             await self._close_deletion_record(
                 record, change_request, Retention(released_at=render_time(now))
             )
-        elif record and record.undo:
-            if not record.undone:
+        elif record and record.restoring_into:
+            if not record.is_undone:
                 await self._free_volumes_for_undo(record, change_request, now)
         elif (
             change_request
             # Another tool may delete the target long after the approval has expired.
             and not change_request.is_triggered_deletion
-            and not (record and record.unused)
+            and not (record and record.is_unused)
             and await self._was_rejected_or_expired_unused(change_request, now)
         ):
             await self._cancel_retention(record, change_request, volumes)
 
     async def _cancel_retention(
         self,
-        deletion_record: RetentionRecord | None,
+        deletion_record: DeletionRecord | None,
         change_request: ChangeRequest,
         volumes: Sequence[Volume],
     ) -> None:
@@ -174,7 +175,7 @@ class VolumeReleaseReconciler:
         else:
             await self._close_deletion_record(deletion_record, change_request, Retention())
 
-    def _list_retained_in_advance(self, record: RetentionRecord | None) -> list[Volume]:
+    def _list_retained_in_advance(self, record: DeletionRecord | None) -> list[Volume]:
         """Returns the record's volumes that have the annotation of `retainVolumes: Always`.
 
         It leaves out those that another PVC has bound since.
@@ -199,7 +200,7 @@ class VolumeReleaseReconciler:
                 mark
                 and other.name != mark.record
                 and now < other.until
-                and not (other.discard or other.unused)
+                and not (other.is_discarded or other.is_unused)
             )
             if mark and keeps and any(each.name == volume.name for each in other.volumes):
                 await self._objects.patch_volume(
@@ -245,7 +246,7 @@ class VolumeReleaseReconciler:
         return get_uid(live) == target.uid and not get_string(live, "metadata", "deletionTimestamp")
 
     async def _free_volumes_for_undo(
-        self, deletion_record: RetentionRecord, change_request: ChangeRequest | None, now: datetime
+        self, deletion_record: DeletionRecord, change_request: ChangeRequest | None, now: datetime
     ) -> None:
         """Free the volumes, so that restored PVCs with the old names can bind to them.
 
@@ -310,13 +311,13 @@ class VolumeReleaseReconciler:
             )
 
     def _is_volume_in_later_deletion(
-        self, volume: Volume, listed_volume: ListedVolume, deletion_record: RetentionRecord
+        self, volume: Volume, listed_volume: RecordedVolume, deletion_record: DeletionRecord
     ) -> bool:
         """Whether the volume was restored, and a later deletion record covers its new PVC."""
         later = (
             other
             for other in self._objects.records.values()
-            if other.approved > deletion_record.approved and not other.unused
+            if other.approved > deletion_record.approved and not other.is_unused
         )
         return any(
             each.name == volume.name and each.uid != listed_volume.uid
@@ -325,13 +326,13 @@ class VolumeReleaseReconciler:
         )
 
     async def _is_undo_restoring_into_namespace(
-        self, namespace: str, deletion_record: RetentionRecord
+        self, namespace: str, deletion_record: DeletionRecord
     ) -> bool:
         try:
             live = await self._api.get(f"/api/v1/namespaces/{namespace}")
         except NotFoundError:
             return False
-        return get_uid(live) in deletion_record.undo and not get_string(
+        return get_uid(live) in deletion_record.restoring_into and not get_string(
             live, "metadata", "deletionTimestamp"
         )
 
@@ -355,7 +356,7 @@ class VolumeReleaseReconciler:
         # With the resourceVersion, the patch fails if a PVC binds the volume concurrently.
         await self._objects.patch_volume(volume, spec, None, version=volume.version)
 
-    async def _block_binding_of_unclaimed_volumes(self, deletion_record: RetentionRecord) -> None:
+    async def _block_binding_of_unclaimed_volumes(self, deletion_record: DeletionRecord) -> None:
         """Make the volumes unbindable again that an undo has freed, and that no PVC has bound.
 
         Volumes that were on Retain before have no retention annotation, and stay permanently.
@@ -374,16 +375,16 @@ class VolumeReleaseReconciler:
 
     async def _close_deletion_record(
         self,
-        deletion_record: RetentionRecord | None,
+        deletion_record: DeletionRecord | None,
         change_request: ChangeRequest | None,
         retention: Retention,
     ) -> None:
         if deletion_record is not None:
-            if deletion_record.undo:
+            if deletion_record.restoring_into:
                 await self._block_binding_of_unclaimed_volumes(deletion_record)
             await self._objects.delete_deletion_record(deletion_record)
-            if deletion_record.undone:
-                retention = Retention(restored_at=render_time(deletion_record.undone))
+            if deletion_record.undone_at:
+                retention = Retention(restored_at=render_time(deletion_record.undone_at))
         await self._write_retention_status(change_request, retention)
 
     async def _write_retention_status(

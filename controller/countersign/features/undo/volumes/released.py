@@ -12,28 +12,16 @@ from typing import Final
 
 from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.names import RELEASED_PREFIX
-from countersign.api.retained_volumes import (
-    RETAIN,
-    RetentionAnnotation,
-    RetentionRecord,
-    Volume,
-)
+from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.volumes.copies import Copy, select_content
+from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
-from countersign.kube.document import (
-    Json,
-    JsonObject,
-    get_list,
-    get_mapping,
-    get_string,
-    get_uid,
-    parse_json,
-)
+from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid, parse_json
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import render_time
 
 _TIMEOUT_SECONDS: Final = 10.0
 _FIELDS_SHARED_WITH_PVC: Final = ("accessModes", "volumeAttributesClassName", "volumeMode")
@@ -56,7 +44,7 @@ class ReleasedVolumeRecorder:
         self._fetch_entries = fetch_entries
 
     async def note_release(
-        self, volume: Volume, retention: AdvanceRetention, records: Sequence[RetentionRecord]
+        self, volume: Volume, retention: AdvanceRetention, records: Sequence[DeletionRecord]
     ) -> None:
         """Start the volume's deadline. `records` are those that list the volume."""
         if volume.claim_uid:
@@ -79,35 +67,38 @@ class ReleasedVolumeRecorder:
         await self._store.patch_volume(volume, {}, annotation, version=volume.version)
 
     async def _find_deletion_by_creator(
-        self, retention: AdvanceRetention, records: Sequence[RetentionRecord]
-    ) -> RetentionRecord | None:
+        self, retention: AdvanceRetention, records: Sequence[DeletionRecord]
+    ) -> DeletionRecord | None:
         """Returns the record of own work if the history shows that the creator deleted the PVC.
 
         Deleting the PVC's namespace or its owner also counts. In case of doubt it returns None, so
         that the volume is retained for longer.
         """
-        if len(records) != 1 or not records[0].is_for_deletion_by_creator:
+        if len(records) != 1 or records[0].kind is not RecordKind.OWN_WORK:
             return None
         record = records[0]
-        if get_string(record.details, "target", "uid") != retention.uid:
+        if record.target_uid != retention.uid:
             return None
         try:
             entries = await self._fetch_entries(retention.namespace)
         except CountersignError:
             return None
-        creator = get_string(record.details, "requester")
-        causes = {retention.uid, retention.namespace_uid, *get_list(record.details, "owners")}
+        causes = {retention.uid, retention.namespace_uid, *record.owners}
         for entry in entries:
-            if entry.operation == DELETE and entry.username == creator and entry.uid in causes:
+            if (
+                entry.operation == DELETE
+                and entry.username == record.requester
+                and entry.uid in causes
+            ):
                 return record
         return None
 
-    def needs_record(self, retention: AdvanceRetention, records: Sequence[RetentionRecord]) -> bool:
+    def needs_record(self, retention: AdvanceRetention, records: Sequence[DeletionRecord]) -> bool:
         """Whether none of the records that list the volume describes the deletion of this PVC."""
         return not any(
             listed.uid == retention.uid
             for record in records
-            if not record.is_for_deletion_by_creator
+            if record.kind is not RecordKind.OWN_WORK
             for listed in record.volumes
         )
 
@@ -115,7 +106,7 @@ class ReleasedVolumeRecorder:
         self,
         volume: Volume,
         retention: AdvanceRetention,
-        records: Sequence[RetentionRecord],
+        records: Sequence[DeletionRecord],
         snapshot: Snapshot,
     ) -> None:
         """Writes the record of a released volume.
@@ -131,51 +122,39 @@ class ReleasedVolumeRecorder:
         namespace = Copy("", retention.namespace, retention.namespace_uid, content)
         labels = {**saved["labels"], "kubernetes.io/metadata.name": retention.namespace}
         covering = snapshot.covering.find_for_namespace(retention.namespace, labels)
-        contents: Json = {
-            "target": {
-                "group": "",
-                "resource": "persistentvolumeclaims",
-                "namespace": retention.namespace,
-                "name": retention.claim,
-                "uid": retention.uid,
-            },
-            "requester": "unknown",
-            "signers": [],
-            "approved": render_time(retention.released),
-            "until": render_time(retention.deadline),
-            "volumes": [
-                {
-                    "name": volume.name,
-                    "claim": f"{retention.namespace}/{retention.claim}",
-                    "size": volume.size,
-                    "uid": retention.uid,
-                    "policy": retention.policy,
-                }
+        pvc = ObjectLocation("", "", CLAIMS, retention.namespace, retention.claim)
+        record = DeletionRecord(
+            name=RELEASED_PREFIX + retention.uid,
+            target=pvc,
+            target_uid=retention.uid,
+            requester="unknown",
+            approved=retention.released,
+            until=retention.deadline,
+            volumes=[
+                RecordedVolume(
+                    volume.name, pvc.namespaced_name, volume.size, retention.uid, retention.policy
+                )
             ],
-        }
-        if "omitted" in parse_json(retention.claim_copy):
-            contents["omitted"] = []
-        claim = _build_claim(await self._store.fetch_volume(volume), retention)
-        for record in records:
-            if record.is_for_released_volume or record.is_for_deletion_by_creator:
-                await self._store.delete_deletion_record(record)
-        await self._store.write_deletion_record(
-            RELEASED_PREFIX + retention.uid,
-            contents,
-            [claim, namespace],
-            [each.meta.name for each in covering],
         )
+        if "omitted" not in parse_json(retention.claim_copy):
+            record = record._replace(omitted=None)
+        claim = _build_claim(await self._store.fetch_volume(volume), retention)
+        for replaced in records:
+            if replaced.kind is not RecordKind.APPROVED:
+                await self._store.delete_deletion_record(replaced)
+        environments = [environment.meta.name for environment in covering]
+        await self._store.write_deletion_record(record, [claim, namespace], environments)
 
     async def delete_records_without_volume(self) -> None:
         """Delete the records whose disk somebody has deleted, so that `undo` does not offer it."""
         obsolete = [
             record
             for record in self._store.records.values()
-            if record.is_for_released_volume and not self._has_volume(record)
+            if record.kind is RecordKind.RELEASED and not self._has_volume(record)
         ]
         await run_in_batches(obsolete, self._store.delete_deletion_record)
 
-    def _has_volume(self, record: RetentionRecord) -> bool:
+    def _has_volume(self, record: DeletionRecord) -> bool:
         volumes = (self._store.volumes.get(listed.name) for listed in record.volumes)
         return any(volume and volume.policy == RETAIN for volume in volumes)
 

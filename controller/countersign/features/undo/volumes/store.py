@@ -5,10 +5,9 @@ The operator makes all its writes to them through this module.
 
 import asyncio
 import base64
-import gzip
 import logging
-import zlib
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import datetime
 from http import HTTPStatus
 from typing import Final, TypeVar
@@ -21,31 +20,29 @@ from countersign.api.names import (
     ANNOTATION_UNUSED,
     LABEL_KEPT,
 )
-from countersign.api.retained_volumes import (
-    INVENTORY_KEY,
-    LOST_KEY,
-    OBJECTS_KEY,
-    RETAIN,
-    RetentionAnnotation,
-    RetentionRecord,
-    Volume,
-    parse_retention_record,
-    parse_volume,
-)
+from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume, parse_volume
 from countersign.api.types import Target
 from countersign.cache.informer import parse_resource_version
 from countersign.cache.views import Watches
 from countersign.features.undo.history.entry import compress_body
-from countersign.features.undo.history.inventory import (
-    InventoryItem,
-    parse_inventory,
-    render_inventory,
-)
+from countersign.features.undo.history.inventory import InventoryItem, parse_inventory
 from countersign.features.undo.volumes.copies import Copy, add_copies, drop_labels_and_annotations
+from countersign.features.undo.volumes.record import (
+    INVENTORY_KEY,
+    LOST_KEY,
+    OBJECTS_KEY,
+    RECORD_KEY,
+    DeletionRecord,
+    RecordedVolume,
+    parse_deletion_record,
+    render_deletion_record,
+    unpack_manifests,
+)
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import (
     Json,
     JsonObject,
+    get_mapping,
     get_name,
     get_string,
     parse_json,
@@ -81,7 +78,7 @@ class RetentionStore:
         self._namespace = namespace
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
-        self.records: dict[str, RetentionRecord] = {}
+        self.records: dict[str, DeletionRecord] = {}
         watches.add_listener(_VOLUMES_PATH, self._handle_volume_event)
         watches.add_listener(self._path, self._handle_deletion_record_event)
 
@@ -120,12 +117,16 @@ class RetentionStore:
             self._wake()
 
     def _handle_deletion_record_event(self, event: str, document: JsonObject) -> None:
-        name, record = get_name(document), parse_retention_record(document)
-        if event == "DELETED" or record is None:
-            if self.records.pop(name, None) is None:
-                return
-        else:
-            self.records[name] = record
+        name = get_name(document)
+        record = None
+        if event != "DELETED" and LABEL_KEPT in get_mapping(document, "metadata", "labels"):
+            with suppress(ValueError):
+                record = parse_deletion_record(document)
+        if record:
+            # These two parts are too large to cache.
+            self.records[name] = record._replace(inventory="", packed_manifests="")
+        elif self.records.pop(name, None) is None:
+            return
         self._wake()
 
     async def patch_volume(
@@ -240,57 +241,49 @@ class RetentionStore:
         )
 
     async def write_deletion_record(
-        self,
-        name: str,
-        contents: Json,
-        copies: Iterable[Copy],
-        environments: Iterable[str],
-        inventory: Sequence[InventoryItem] = (),
+        self, record: DeletionRecord, copies: Iterable[Copy], environments: Iterable[str]
     ) -> None:
         """Creates or updates a deletion record.
 
         Manifests that it already has are preserved, since their objects may no longer exist.
-        Without an `inventory`, the record keeps its current one.
-
-        Raises ApiError.
+        Without an `inventory`, the record keeps its current one. Raises ApiError.
         """
+        path = f"{self._path}/{record.name}"
         manifests = []
-        if name in self.records:
-            manifests = _unpack_manifests(await self._api.get(f"{self._path}/{name}"))
-        contents, manifests = add_copies(contents, manifests, copies)
+        if record.name in self.records:
+            manifests = _unpack_manifests(await self._api.get(path))
+        contents, manifests = add_copies(render_deletion_record(record), manifests, copies)
+        data = {RECORD_KEY: render_canonical_json(contents)}
+        if record.inventory:
+            data[INVENTORY_KEY] = record.inventory
         annotations = {ANNOTATION_ENVIRONMENTS: ",".join(environments)}
         body = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": {
-                "name": name,
+                "name": record.name,
                 "namespace": self._namespace,
                 "labels": {LABEL_KEPT: "true"},
                 "annotations": annotations,
             },
-            "data": {
-                "record": render_canonical_json(contents),
-                **({INVENTORY_KEY: render_inventory(inventory)} if inventory else {}),
-            },
+            "data": data,
             "binaryData": _pack_manifests(manifests),
         }
         try:
             answer = await self._api.create(self._path, body)
         except ConflictError:
-            answer = await self._api.patch(
-                f"{self._path}/{name}",
-                {**body, "metadata": {"annotations": {**annotations, ANNOTATION_UNUSED: None}}},
-            )
+            metadata = {"annotations": {**annotations, ANNOTATION_UNUSED: None}}
+            answer = await self._api.patch(path, {**body, "metadata": metadata})
         self._handle_deletion_record_event("MODIFIED", answer)
 
-    async def update_copies(self, record: RetentionRecord, copies: Iterable[Copy]) -> None:
+    async def update_copies(self, record: DeletionRecord, copies: Iterable[Copy]) -> None:
         """Replaces the copies that the record has, if they differ. Raises ApiError."""
         path = f"{self._path}/{record.name}"
         live = await self._api.get(path)
         try:
-            old_details = parse_json(get_string(live, "data", "record"))
+            old_details = parse_json(get_string(live, "data", RECORD_KEY))
             old_manifests = _unpack_manifests(live)
-        except (ValueError, OSError, EOFError, zlib.error):
+        except ValueError:
             _log.warning("the record %s is damaged, so its copies stay as they are", record.name)
             return
         # A record may list the volume of a temporary or replaced PVC, of which it has no copy.
@@ -305,52 +298,42 @@ class RetentionStore:
             return
         patch = {
             "metadata": {"resourceVersion": get_string(live, "metadata", "resourceVersion")},
-            "data": {"record": render_canonical_json(details)},
+            "data": {RECORD_KEY: render_canonical_json(details)},
             "binaryData": _pack_manifests(manifests),
         }
         self._handle_deletion_record_event("MODIFIED", await self._api.patch(path, patch))
 
     async def annotate_record_with_time(
-        self, deletion_record: RetentionRecord, annotation: str, at: datetime
+        self, record: DeletionRecord, annotation: str, at: datetime
     ) -> None:
         """Set an annotation on the deletion record to a timestamp. Raises ApiError."""
-        note = {annotation: render_time(at)}
-        answer = await self._api.patch(
-            f"{self._path}/{deletion_record.name}",
-            {"metadata": {"uid": deletion_record.uid, "annotations": note}},
-        )
+        metadata = {"uid": record.uid, "annotations": {annotation: render_time(at)}}
+        answer = await self._api.patch(f"{self._path}/{record.name}", {"metadata": metadata})
         self._handle_deletion_record_event("MODIFIED", answer)
 
-    async def fetch_deleted_object_inventory(
-        self, deletion_record: RetentionRecord
-    ) -> list[InventoryItem]:
-        """Reads a record's inventory from the API server, since it is too large to cache.
-
-        Raises ApiError.
-        """
-        live = await self._api.get(f"{self._path}/{deletion_record.name}")
+    async def fetch_inventory(self, record: DeletionRecord) -> list[InventoryItem]:
+        """Raises ApiError."""
+        live = await self._api.get(f"{self._path}/{record.name}")
         return parse_inventory(get_string(live, "data", INVENTORY_KEY))
 
-    async def record_lost_object_names(
-        self, deletion_record: RetentionRecord, lost_object_names: Sequence[str]
-    ) -> None:
+    async def record_lost_object_names(self, record: DeletionRecord, names: Sequence[str]) -> None:
         """Store in the deletion record which objects cannot be restored. Raises ApiError."""
-        answer = await self._api.patch(
-            f"{self._path}/{deletion_record.name}",
-            {
-                "metadata": {"uid": deletion_record.uid},
-                "data": {LOST_KEY: render_canonical_json(list(lost_object_names))},
-            },
-        )
+        patch = {"metadata": {"uid": record.uid}, "data": {LOST_KEY: render_canonical_json(names)}}
+        answer = await self._api.patch(f"{self._path}/{record.name}", patch)
         self._handle_deletion_record_event("MODIFIED", answer)
 
-    async def delete_deletion_record(self, deletion_record: RetentionRecord) -> None:
+    async def delete_deletion_record(self, record: DeletionRecord) -> None:
         """Delete a deletion record, unless it is already gone. Raises ApiError."""
         try:
-            await self._api.delete(f"{self._path}/{deletion_record.name}", uid=deletion_record.uid)
+            await self._api.delete(f"{self._path}/{record.name}", uid=record.uid)
         except (NotFoundError, ConflictError):
-            _log.info("the record %s was gone already", deletion_record.name)
-        self.records.pop(deletion_record.name, None)
+            _log.info("the record %s was gone already", record.name)
+        self.records.pop(record.name, None)
+
+
+def build_recorded_volume(volume: Volume) -> RecordedVolume:
+    claim = volume.namespaced_pvc_name
+    return RecordedVolume(volume.name, claim, volume.size, volume.claim_uid, volume.original_policy)
 
 
 def _build_metadata(label: str | None, annotation: str | None) -> Json:
@@ -366,10 +349,7 @@ def _pack_manifests(manifests: Sequence[Json]) -> Json:
 
 
 def _unpack_manifests(record: JsonObject) -> list[Json]:
-    packed = get_string(record, "binaryData", OBJECTS_KEY)
-    if not packed:
-        return []
-    return list(parse_json(gzip.decompress(base64.b64decode(packed))))
+    return unpack_manifests(get_string(record, "binaryData", OBJECTS_KEY))
 
 
 async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[None]]) -> None:

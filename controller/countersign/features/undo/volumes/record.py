@@ -1,0 +1,271 @@
+"""The deletion record: a ConfigMap that lists the retained volumes of one deletion.
+
+The operator writes it, and `undo` and `discard` annotate it. Both read it with the parser here, so
+this module must import nothing that slows the plugin's start. Earlier and later versions read the
+same format (docs/reference/decision-rules.md, Retention of deleted data).
+"""
+
+import base64
+import zlib
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from enum import Enum, auto
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from countersign.api.names import (
+    ANNOTATION_DISCARD,
+    ANNOTATION_REVOKED,
+    ANNOTATION_UNDO,
+    ANNOTATION_UNDONE,
+    ANNOTATION_UNUSED,
+    OWN_WORK_PREFIX,
+    RELEASED_PREFIX,
+)
+from countersign.features.undo.history.approved_deletions import (
+    ApprovedDeletionScope,
+    parse_deletion_scope,
+)
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+    get_string_map,
+    get_uid,
+    parse_json,
+)
+from countersign.kube.times import parse_time, render_time
+from countersign.presentation.request_view import TargetView
+from countersign.presentation.titles import format_target
+
+# The keys of the ConfigMap.
+RECORD_KEY: Final = "record"
+INVENTORY_KEY: Final = "inventory"
+LOST_KEY: Final = "lost"
+OBJECTS_KEY: Final = "objects.json.gz"
+
+
+class RecordKind(Enum):
+    APPROVED = auto()
+    OWN_WORK = auto()
+    RELEASED = auto()
+    """`retainVolumes: Always` retains the record's one volume, whoever deleted its PVC."""
+
+
+class RecordedVolume(NamedTuple):
+    name: str
+    claim: str
+    """The deleted PVC, as NAMESPACE/NAME."""
+    size: str
+    uid: str
+    """That of the deleted PVC."""
+    policy: str
+    """The reclaim policy that the volume had before."""
+
+
+class DeletionRecord(NamedTuple):
+    name: str
+    target: ObjectLocation
+    """What was deleted. Its version is not stored."""
+    target_uid: str
+    requester: str
+    approved: datetime
+    """For own work, when the volume was retained. For a released volume, when its PVC was gone."""
+    until: datetime
+    volumes: Sequence[RecordedVolume]
+    signers: Sequence[str] = ()
+    scope: ApprovedDeletionScope | None = None
+    """Which history entries belong to an approved deletion."""
+    owners: Sequence[str] = ()
+    """For own work, the UIDs of the PVC's owners."""
+    omitted: Sequence[str] | None = ()
+    """What was too large to be saved of the PVC and its namespace. Older versions do not say."""
+    is_saved_before_trigger: bool = False
+    """Whether the target is a PVC that was saved before an update made another tool delete it."""
+    inventory: str = ""
+    """See features/undo/history/inventory.py."""
+
+    # Only a stored record has the following fields.
+    uid: str = ""
+    own_namespace: str = ""
+    packed_manifests: str = ""
+    namespace_metadata: JsonObject = MappingProxyType({})
+    lost: Sequence[str] = ()
+    """The operator's messages about what the history did not record."""
+    awaits_check: bool = False
+    """Whether the operator has yet to compare the inventory with the history, and to set `lost`."""
+    kinds_not_copied: Sequence[str] = ()
+    restoring_into: Sequence[str] = ()
+    """The UIDs of the namespaces into which `undo` restores the data."""
+    undone_at: datetime | None = None
+    is_discarded: bool = False
+    is_revoked: bool = False
+    is_unused: bool = False
+
+    @property
+    def kind(self) -> RecordKind:
+        if self.name.startswith(OWN_WORK_PREFIX):
+            return RecordKind.OWN_WORK
+        if self.name.startswith(RELEASED_PREFIX):
+            return RecordKind.RELEASED
+        return RecordKind.APPROVED
+
+    @property
+    def is_undone(self) -> bool:
+        return self.undone_at is not None
+
+    @property
+    def is_namespace(self) -> bool:
+        return self.target.qualified_resource == "namespaces"
+
+    @property
+    def display_name(self) -> str:
+        """The name that users type: `payments`, or `payments/data` for an object in a namespace."""
+        return self.target.namespaced_name
+
+    @property
+    def target_description(self) -> str:
+        """Such as `namespace payments`."""
+        group, _, resource, namespace, name = self.target
+        return format_target(TargetView(group, resource, "", namespace, " ".join(name.split())))
+
+    @property
+    def volume_names(self) -> list[str]:
+        return [volume.name for volume in self.volumes]
+
+    @property
+    def namespaces(self) -> list[str]:
+        """A cluster-scoped owner may have PVCs in several namespaces."""
+        found = {volume.claim.partition("/")[0] for volume in self.volumes}
+        return sorted({*found, self.target.effective_namespace} - {""})
+
+    def includes(self, entry: HistoryEntry) -> bool:
+        is_in_scope = self.scope is not None and self.scope.includes_history_entry(entry)
+        return is_in_scope or entry.name == self.name
+
+    def has_released_volume(self, volumes: Mapping[str, JsonObject]) -> bool:
+        existing = [volumes[name] for name in self.volume_names if name in volumes]
+        return any(get_string(volume, "status", "phase") != "Bound" for volume in existing)
+
+    def unpack_objects(self) -> list[RecordedChange]:
+        """The saved PVCs. A record from an earlier version also contains other kinds."""
+        return list(map(self._build_change, unpack_manifests(self.packed_manifests)))
+
+    def unpack_claims(self) -> list[RecordedChange]:
+        return [saved for saved in self.unpack_objects() if saved.entry.place.resource == CLAIMS]
+
+    def unpack_namespace(self) -> RecordedChange | None:
+        if not self.namespace_metadata:
+            return None
+        metadata = {**self.namespace_metadata, "name": self.target.effective_namespace}
+        return self._build_change({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+
+    def _build_change(self, manifest: JsonObject) -> RecordedChange:
+        group, _, version = get_string(manifest, "apiVersion").rpartition("/")
+        kind = get_string(manifest, "kind").lower()
+        resource = f"{kind}es" if kind.endswith("s") else f"{kind}s"
+        namespace_uid = get_string(self.namespace_metadata, "uid")
+        if self.is_namespace:
+            namespace_uid = self.target_uid
+        elif resource not in (CLAIMS, "namespaces"):
+            resource = self.target.resource
+        place = ObjectLocation(
+            group, version, resource, get_namespace(manifest), get_name(manifest)
+        )
+        at = self.approved
+        entry = HistoryEntry(self.name, at, at, DELETE, place, namespace_uid=namespace_uid)
+        return RecordedChange(entry, {"object": manifest}, is_from_operator=True)
+
+
+def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:
+    """Raises ValueError."""
+    annotations = get_string_map(config_map, "metadata", "annotations")
+    data = get_string_map(config_map, "data")
+    stored = parse_json(data.get(RECORD_KEY, ""))
+    target = get_mapping(stored, "target")
+    scope = parse_deletion_scope(stored, is_approval_unused=ANNOTATION_UNUSED in annotations)
+    undone_at = None
+    if ANNOTATION_UNDONE in annotations:
+        undone_at = parse_time(annotations[ANNOTATION_UNDONE])
+    return DeletionRecord(
+        name=get_name(config_map),
+        target=ObjectLocation(*(get_string(target, field) for field in ObjectLocation._fields)),
+        target_uid=get_string(target, "uid"),
+        requester=get_string(stored, "requester"),
+        approved=parse_time(get_string(stored, "approved")),
+        until=parse_time(get_string(stored, "until")),
+        volumes=list(map(_parse_volume, get_list(stored, "volumes"))),
+        signers=get_list(stored, "signers"),
+        scope=scope,
+        owners=get_list(stored, "owners"),
+        omitted=stored.get("omitted"),
+        is_saved_before_trigger=bool(stored.get("savedBeforeTrigger")),
+        inventory=data.get(INVENTORY_KEY, ""),
+        uid=get_uid(config_map),
+        own_namespace=get_namespace(config_map),
+        packed_manifests=get_string(config_map, "binaryData", OBJECTS_KEY),
+        namespace_metadata=get_mapping(stored, "namespace"),
+        lost=parse_json(data.get(LOST_KEY) or "[]"),
+        awaits_check=INVENTORY_KEY in data and LOST_KEY not in data,
+        kinds_not_copied=() if scope else get_list(stored, "notCopied"),
+        restoring_into=annotations.get(ANNOTATION_UNDO, "").replace(",", " ").split(),
+        undone_at=undone_at,
+        is_discarded=annotations.get(ANNOTATION_DISCARD) == "true",
+        is_revoked=ANNOTATION_REVOKED in annotations,
+        is_unused=ANNOTATION_UNUSED in annotations,
+    )
+
+
+def _parse_volume(entry: JsonObject) -> RecordedVolume:
+    return RecordedVolume(*(get_string(entry, field) for field in RecordedVolume._fields))
+
+
+def unpack_manifests(packed: str) -> list[Json]:
+    """Raises ValueError."""
+    if not packed:
+        return []
+    try:
+        return list(parse_json(zlib.decompress(base64.b64decode(packed), 16 + zlib.MAX_WBITS)))
+    except (zlib.error, TypeError) as error:
+        raise ValueError(f"{OBJECTS_KEY} is damaged") from error
+
+
+def render_deletion_record(record: DeletionRecord) -> Json:
+    """Returns the JSON for RECORD_KEY, to which `add_copies` adds the copy of the namespace."""
+    target = {**record.target._asdict(), "uid": record.target_uid}
+    del target["version"]
+    stored: Json = {
+        "target": target,
+        "requester": record.requester,
+        "signers": list(record.signers),
+        "approved": render_time(record.approved),
+        "until": render_time(record.until),
+        "volumes": [volume._asdict() for volume in record.volumes],
+    }
+    if record.omitted is not None:
+        stored["omitted"] = list(record.omitted)
+    if record.is_saved_before_trigger:
+        stored["savedBeforeTrigger"] = True
+    if record.kind is RecordKind.OWN_WORK:
+        stored["owners"] = list(record.owners)
+    if record.scope:
+        stored["request"] = record.name
+        stored["history"] = {
+            "uids": sorted(record.scope.uids),
+            "since": render_time(record.scope.since),
+            "usable": render_time(record.scope.usable),
+        }
+        if not record.scope.promised:
+            stored["history"]["promised"] = False
+        # Only older versions of the kubectl plugin show this field.
+        stored["notCopied"] = [
+            "everything but claims: a newer kubectl countersign brings the rest back"
+        ]
+    return stored
