@@ -79,7 +79,7 @@ def test_undo_deletes_agent_created_objects_only_with_the_created_flag(kept):
     kept.change(b="people's", by="")
     assert kept.step(created=True).action is UndoAction.STAYS
     kept.delete()
-    assert kept.step().action is UndoAction.NOTHING
+    assert len(kept.step().unrestored) == 1
 
 
 def test_undo_never_deletes_a_new_pvc(kept):

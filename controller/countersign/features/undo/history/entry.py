@@ -121,6 +121,8 @@ class HistoryEntry(NamedTuple):
     `has_gap` means that a later update of this object by the same agent was evicted.
     `subresource` says what a CONNECT opened, such as "exec". Earlier versions did not record it.
     `always` means that `recordDeletions: Always` recorded it (always.py).
+    `is_approved` marks the target of an approved deletion, which has no deletion record if the
+    operator was down. Earlier versions did not record it.
     """
 
     name: str
@@ -142,6 +144,7 @@ class HistoryEntry(NamedTuple):
     has_gap: bool = False
     subresource: str = ""
     always: bool = False
+    is_approved: bool = False
 
     @property
     def author(self) -> str:
@@ -170,6 +173,7 @@ class HistoryEntry(NamedTuple):
             **({"destroys": self.destroys} if self.destroys else {}),
             **({"gap": True} if self.has_gap else {}),
             **({"subresource": self.subresource} if self.subresource else {}),
+            **({"approved": True} if self.is_approved else {}),
         }
 
     def metadata(self) -> Json:
@@ -217,6 +221,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             has_gap=head.get("gap") is True,
             subresource=intern(get_string(head, "subresource")),
             always=label == ALWAYS,
+            is_approved=head.get("approved") is True,
         )
     except (ValueError, KeyError, TypeError):
         return None

@@ -114,17 +114,21 @@ class HistoryRecorder:
     async def wait_until_deletion_can_be_recorded(
         self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
     ) -> bool:
-        """Wait up to `max_seconds` until the history webhook will see the cascading deletions.
+        """Wait up to `max_seconds` until the operator has prepared an approved deletion.
 
-        Until then, `record_approved_deletion` does not succeed. Return False if no wait was needed.
+        It writes the deletion record only while the target exists. A deletion that cascades cannot
+        begin before that. Any other waits half as long, and then goes on without the operator.
+        Return False if no wait was needed.
         """
-        if not _is_approved_non_dry_run_deletion(
-            approved_request, request
-        ) or await self._check_cascade_will_be_recorded(approved_request):
+        if not _is_approved_non_dry_run_deletion(approved_request, request):
             return False
+        if await self._is_prepared(approved_request):
+            return False
+        if not has_cascading_deletions(approved_request):
+            max_seconds /= 2
         with suppress(TimeoutError):
             async with asyncio.timeout(max_seconds):
-                while not await self._check_cascade_will_be_recorded(approved_request):  # noqa: ASYNC110  # polling is needed, since the operator writes the status from another process
+                while not await self._is_prepared(approved_request):  # noqa: ASYNC110  # polling is needed, since the operator writes the status from another process
                     await asyncio.sleep(_POLL_INTERVAL)
         return True
 
@@ -168,10 +172,9 @@ class HistoryRecorder:
             )
         return True
 
-    async def _check_cascade_will_be_recorded(self, approved_request: ChangeRequest) -> bool:
-        return not has_cascading_deletions(approved_request) or _will_cascade_be_recorded(
-            approved_request, await self._fetch_change_request_status(approved_request)
-        )
+    async def _is_prepared(self, approved_request: ChangeRequest) -> bool:
+        status = await self._fetch_change_request_status(approved_request)
+        return read_change_request_progress(status).outcome in _READY_OUTCOMES
 
     async def _fetch_change_request_status(self, approved_request: ChangeRequest) -> JsonObject:
         path = f"/apis/{API_VERSION}/changerequests/{approved_request.meta.name}"
@@ -243,6 +246,7 @@ class HistoryRecorder:
         if draft is None:
             return ""
         draft = await self._mark_if_terminating(request, snapshot, draft)
+        draft = draft._replace(entry=draft.entry._replace(is_approved=is_approved))
 
         if request.operation is not Operation.DELETE and not is_aside:
             await self._writer.write_in_background(draft)

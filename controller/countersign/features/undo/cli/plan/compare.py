@@ -45,6 +45,13 @@ def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
     return made
 
 
+def is_regenerated(place: ObjectLocation, document: JsonObject) -> bool:
+    """A controller can regenerate the objects that it owns, but not a password or a volume."""
+    owners = get_list(document, "metadata", "ownerReferences")
+    has_controller = any(owner.get("controller") for owner in owners)
+    return has_controller and place.qualified_resource not in ("secrets", CLAIMS)
+
+
 def could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
     """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
     policy = ("spec", "persistentVolumeReclaimPolicy")

@@ -10,11 +10,13 @@ from countersign.features.undo.cli.plan.compare import (
     compare_with_recreated,
     could_revert_delete_data,
     drops_claims,
+    is_regenerated,
     name_fields,
 )
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookkeeping
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.unrestored import find_unrestored_copies
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.history.entry import (
     CREATE,
@@ -29,7 +31,6 @@ from countersign.features.undo.history.evidence import (
 )
 from countersign.features.undo.history.fields import diff_fields, strip_metadata_and_status
 from countersign.features.undo.history.kinds import (
-    CLAIMS,
     DATA_HOLDING_KINDS,
     DEFINITIONS,
     would_creation_start_backup_or_job,
@@ -101,6 +102,7 @@ def plan_undo_step(
     deletions = [each for each in changes if each.entry.operation == DELETE]
     step = UndoStep(UndoAction.NOTHING, place, pending, {}, live, deletions=deletions)
     try:
+        step = _set_aside(step, find_unrestored_copies(changes, created=created))
         step = _choose_action(step, created=created, replace=replace)
     except MALFORMED_DATA_ERRORS:
         return step.skip(Cause.MALFORMED.of())
@@ -113,7 +115,15 @@ def plan_undo_step(
         return step.take(UndoAction.CANNOT)
     if step.obstacles:
         return step.take(UndoAction.STAYS)
+    if step.unrestored and not step.changes:
+        return step.take(UndoAction.STAYS, Cause.COPY_NOT_RESTORED.of())
     return step
+
+
+def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep:
+    uids = {deletion.entry.uid for deletion in unrestored}
+    changes = [change for change in step.changes if change.entry.uid not in uids]
+    return step._replace(changes=changes, unrestored=unrestored)
 
 
 def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
@@ -208,9 +218,8 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
     names = name_fields(compare_with_recreated(step.place, step.wanted, step.live))
     if not names or kind == "namespaces" or (step.is_claim and not get_volume_name(step.wanted)):
         return step.take(UndoAction.NOTHING)
-    # A controller can regenerate the objects that it owns, but not a password or a volume.
-    is_derived = _has_controller(step.wanted) and _has_controller(step.live) and not rewind.is_new
-    if is_derived and kind not in ("secrets", CLAIMS) and not replace:
+    is_derived = is_regenerated(step.place, step.wanted) and is_regenerated(step.place, step.live)
+    if is_derived and not (rewind.is_new or replace):
         return step.take(UndoAction.NOTHING)
     is_agents = rewind.is_untouched and kind not in (*DATA_HOLDING_KINDS, "jobs.batch")
     if not (is_agents or _is_bare_default_account(step) or (replace and step.place.namespace)):
@@ -218,10 +227,6 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
     if drops_claims(step.wanted, step.live):
         return step.skip(Cause.MAY_DELETE_DATA.of(names))
     return step.take(UndoAction.REPLACE, Cause.FIELDS.of(names))
-
-
-def _has_controller(document: JsonObject) -> bool:
-    return any(each.get("controller") for each in get_list(document, "metadata", "ownerReferences"))
 
 
 def _is_bare_default_account(step: UndoStep) -> bool:

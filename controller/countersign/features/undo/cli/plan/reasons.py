@@ -26,6 +26,7 @@ class Cause(Enum):
     WOULD_RUN_AGAIN = "not recreated, because it would run a second time"
     NEEDED = "{} needs it, and {} deleted it"
     WENT_WITH = "it went with {}"
+    COPY_NOT_RESTORED = "its copy is restored only by name, with the command at the end"
     # New objects
     NEW = "it is new. To delete it, add --created"
     NEW_WITH_DATA = (

@@ -84,6 +84,14 @@ class Version:
             and not self._is_managed_by_kubernetes(field)
         )
 
+    def is_partly_managed_by_kubernetes(self) -> bool:
+        """Whether Kubernetes has written any field outside the metadata and the status."""
+        return any(
+            get_mapping(manager, "fieldsV1").keys() - {"f:metadata", "f:status"}
+            for manager in get_list(self.document, "metadata", "managedFields")
+            if get_string(manager, "manager") in _BUILT_IN_MANAGERS
+        )
+
     def _is_managed_by_kubernetes(self, field: JsonObject) -> bool:
         """True for the replicas that an autoscaler has set, for example."""
         *parents, last = (f"f:{step}" for step in field["path"])

@@ -44,6 +44,8 @@ class UndoStep(NamedTuple):
     """The fields that cannot be reverted."""
     deletions: Sequence[RecordedChange] = ()
     """The selected deletions that were stored, including those that an earlier run has undone."""
+    unrestored: Sequence[RecordedChange] = ()
+    """The selected deletions whose copies this step does not restore (unrestored.py)."""
     is_new_and_untouched: bool = False
     release: str = ""
     """The object's Helm release, as NAMESPACE/NAME."""

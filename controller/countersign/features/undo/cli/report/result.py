@@ -10,12 +10,13 @@ from countersign.cli.terminal import style_green, style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds
 from countersign.features.undo.cli.plan.reasons import Cause, describe_reasons
-from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.report.needs import describe_unmet_needs
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.features.undo.cli.verify.gaps import Gaps
 from countersign.features.undo.cli.verify.steps import Outcome
 from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
 
@@ -63,6 +64,8 @@ def print_result(context: Context, selection: Selection, result: Result) -> None
 def _describe_gaps(gaps: Gaps) -> Iterator[str]:
     for message in gaps.objects:
         yield f"Missing from the history, so restore it from your own manifests or backups: {message}"
+    for step in gaps.copies:
+        yield from _describe_unrestored_copies(step)
     for user in gaps.evicted:
         yield f"The history was full, and has evicted copies of what {user} deleted or changed. Objects may be missing, so compare the result with your own manifests or backups."
     for name in gaps.partial_namespaces:
@@ -75,6 +78,16 @@ def _describe_gaps(gaps: Gaps) -> Iterator[str]:
         yield f"Too large to be saved, so add it yourself before you apply any manifest: {part}"
     for claim in gaps.bare_claims:
         yield f"An older version retained PVC {claim}, and did not save its annotations, owner or requested size. Add its annotations before you apply any manifest. Without them, Helm refuses the PVC, and a database's operator may initialise the disk again: {MANUAL}reference/change-history.md#retained-volumes"
+
+
+def _describe_unrestored_copies(step: UndoStep) -> Iterator[str]:
+    for deletion in step.unrestored:
+        why = "The selected changes created it, but it was not only its creator's work."
+        command = f"{get_program_name()} undo {deletion.entry.name}"
+        if step.wanted or step.live:
+            why = "Another version has its name."
+            command += " --replace"
+        yield f"Not restored: {step.place.display_name} as it was deleted at {format_time(deletion.entry.at)}. {why} To restore this copy, run: {command}"
 
 
 def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:

@@ -114,10 +114,10 @@ def _find_approved_deletions(
 def _keep_created_targets(
     changes: Sequence[RecordedChange], approved_deletions: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
-    """Of an approved target or dependent that these changes created, select only the deletion.
+    """Of an object that these changes created, select only an approved or another's deletion.
 
-    Otherwise creation and deletion would cancel out, although reviewers read that the object can be
-    restored. If it replaced an earlier object, that one is restored instead.
+    Otherwise creation and deletion would cancel out, as they do for an agent's scratch object. If
+    it replaced an earlier object, that one is restored instead.
     """
     approved = {
         uid
@@ -125,10 +125,17 @@ def _keep_created_targets(
         if record.scope and not record.is_namespace
         for uid in record.scope.uids
     }
-    by_object = group_changes_by_object(each for each in changes if each.selected)
-    kept = approved & {
-        first.entry.uid for first, *_ in by_object if first.entry.operation == CREATE
-    }
+    kept = set()
+    for group in group_changes_by_object(each for each in changes if each.selected):
+        creation = group[0].entry
+        if creation.operation != CREATE:
+            continue
+        for entry in (change.entry for change in group):
+            if entry.operation != DELETE or entry.uid != creation.uid:
+                continue
+            is_by_another = entry.author not in ("", creation.author)
+            if is_by_another or entry.is_approved or entry.uid in approved:
+                kept.add(entry.uid)
     result = []
     for change in changes:
         is_kept = change.entry.uid in kept and change.entry.operation != DELETE

@@ -24,6 +24,8 @@ class Gaps(NamedTuple):
     """The PVCs of which an older version saved only the labels. They may have had nothing else."""
     tokens: Sequence[str]
     """The Secrets that return with a new ServiceAccount token."""
+    copies: Sequence[UndoStep]
+    """The steps that leave selected copies unrestored."""
     evicted: Sequence[str]
     partial_namespaces: Sequence[str]
     """These two come from the Selection."""
@@ -31,7 +33,7 @@ class Gaps(NamedTuple):
     @property
     def is_anything_missing(self) -> bool:
         unrecorded = self.objects or self.evicted or self.partial_namespaces
-        return bool(unrecorded or self.data or self.metadata or self.tokens)
+        return bool(unrecorded or self.data or self.metadata or self.tokens or self.copies)
 
 
 def find_gaps(
@@ -47,6 +49,7 @@ def find_gaps(
         metadata=[part for each in used for part in each.omitted or ()],
         bare_claims=[each.display_name for each in released if each.omitted is None],
         tokens=[each.place.namespaced_name for each in steps if _is_dead_token(each)],
+        copies=[step for step in steps if step.unrestored],
         evicted=selection.evicted,
         partial_namespaces=selection.partial_namespaces,
     )

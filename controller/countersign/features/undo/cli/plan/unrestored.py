@@ -1,0 +1,69 @@
+"""Finds the selected copies that a step does not restore.
+
+A name has room for one object, and a creation cancels out with its deletion. The changes of the
+other objects are taken out of the step. So they are never marked as undone, and `undo` names them.
+"""
+
+from collections.abc import Sequence
+
+from countersign.features.undo.cli.plan.compare import compare_with_recreated, is_regenerated
+from countersign.features.undo.cli.plan.rewind import Version
+from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.fields import matches_digest, strip_metadata_and_status
+from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
+from countersign.kube.document import JsonObject, get_mapping, get_string
+
+
+def find_unrestored_copies(
+    changes: Sequence[RecordedChange], *, created: bool
+) -> list[RecordedChange]:
+    """`changes` are the stored changes of one name, the oldest first, including undone ones.
+
+    With `created`, the user wants the objects gone that the changes created.
+    """
+    by_uid: dict[str, list[RecordedChange]] = {}
+    for change in changes:
+        by_uid.setdefault(change.entry.uid, []).append(change)
+    unrestored = []
+    restored: JsonObject = {}
+    for of_object in reversed(by_uid.values()):
+        first = of_object[0]
+        deletion = of_object[-1]
+        copy = get_mapping(deletion.body, "object")
+        if deletion.entry.operation != DELETE or not copy:
+            continue
+        if first.entry.operation == CREATE and (deletion.undone or not first.undone):
+            is_covered = _is_scratch(of_object, created=created)
+        else:
+            restored = restored or copy
+            is_covered = not compare_with_recreated(deletion.entry.place, copy, restored)
+        if not (is_covered or deletion.undone) and _is_restorable_by_name(deletion):
+            unrestored.append(deletion)
+    return unrestored
+
+
+def _is_scratch(changes: Sequence[RecordedChange], *, created: bool) -> bool:
+    """Whether an object that the changes created and deleted held nobody else's work."""
+    deletion = changes[-1]
+    authors = {change.entry.author for change in changes} - {""}
+    if not created and (len(authors) > 1 or deletion.entry.is_approved):
+        return False
+    version = Version(get_mapping(deletion.body, "object"))
+    # The digest also differs once Kubernetes has bound a PVC, scaled a workload or converted it.
+    is_converted = changes[0].entry.place != deletion.entry.place
+    if is_converted or version.is_partly_managed_by_kubernetes():
+        return True
+    for change in reversed(changes):
+        if change.entry.operation == UPDATE:
+            version.revert_update(change)
+    digest = get_string(changes[0].body, "digest")
+    return matches_digest(strip_metadata_and_status(version.document), digest)
+
+
+def _is_restorable_by_name(deletion: RecordedChange) -> bool:
+    place = deletion.entry.place
+    if would_creation_start_backup_or_job(place) or place.qualified_resource == "namespaces":
+        return False
+    is_derived = is_regenerated(place, get_mapping(deletion.body, "object"))
+    return not (is_derived or deletion.is_from_operator)
