@@ -35,7 +35,8 @@ class ExtractedRecord(NamedTuple):
 
 _JSON_START: Final = re.compile(r'[{"]|\[\s*[\[{"]')
 
-_LINE_PREFIX: Final = re.compile(r'(?:[^{"]++|(?<==)"(?:[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
+# Before Python 3.11.5, `*+` repeats a group correctly only if that is atomic (CPython's gh-106052).
+_LINE_PREFIX: Final = re.compile(r'(?>[^{"]++|(?<==)"(?>[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
 """Matches what may precede a record on its line.
 
 That can be timestamps, pod names, the labels that logcli prints, or syslog's structured data (RFC

@@ -23,7 +23,7 @@ _ANNOTATIONS_FIELDS: Final = {
     "protoPayload": "labels",  # Google Cloud Logging
 }
 """The field by which an audit event is recognized, and the field with its annotations."""
-_VALUE_START: Final = re.compile(r'"(?P<cell>\{\s*""(?:[^"]|"")*+)|\{\s*"')
+_VALUE_START: Final = re.compile(r'"(?P<cell>\{\s*""(?>[^"]|"")*+)|\{\s*"')
 """Matches a CSV cell with a JSON object, whose quotes are doubled, or the start of an object."""
 _ANNOTATION_LINE: Final = re.compile(rf'[^{{"]*"[^"]*{re.escape(ANNOTATION_LOG)}": ?"([^"]*)"')
 """Matches the annotation alone, as grep prints it from indented JSON."""

@@ -18,7 +18,7 @@ JsonObject: TypeAlias = Mapping[str, Any]
 
 _EMPTY: Final[JsonObject] = {}
 _MAX_API_DEPTH: Final = 200
-_STRING_OR_BRACKET: Final = r'"(?:[^"\\]++|\\.)*+"|[{}\[\]]'
+_STRING_OR_BRACKET: Final = r'"(?>[^"\\]++|\\.)*+"|[{}\[\]]'
 
 
 class ExactNumber(float):
