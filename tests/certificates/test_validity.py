@@ -144,7 +144,7 @@ GIVEN = issue_leaf(ROOT)
 
 
 @pytest.mark.filterwarnings("ignore:Parsed a serial number which wasn't positive")
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=4 * settings().max_examples)
 @given(st.sampled_from(["tls.crt", "tls.key", "ca.crt"]), st.integers(0, 600), st.integers(0, 255))
 def test_corrupted_secret_byte_never_crashes_certificate_validation(part, place, byte):
     """Either validation rejects the certificate, or the byte did not matter and OpenSSL accepts it

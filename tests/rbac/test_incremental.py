@@ -3,7 +3,7 @@
 import asyncio
 import threading
 
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from countersign.api.types import Subject, SubjectKind
@@ -144,7 +144,6 @@ class FakeRbacCluster:
         return answers
 
 
-@settings(max_examples=200, deadline=None)
 @given(batches, st.sampled_from([(), ("c",)]))
 @example(CYCLE, ())
 @example(EVERY_NAMESPACE, ())
@@ -168,7 +167,6 @@ def test_incrementally_computed_privileged_accounts_equal_those_of_a_full_analys
     )
 
 
-@settings(max_examples=40, deadline=None)
 @given(batches)
 @example([[binding("", "x", "x", each)] for each in OTHER_SUBJECTS])
 @example(

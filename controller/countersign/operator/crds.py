@@ -11,6 +11,7 @@ first one's schema, or old clients lose fields.
 """
 
 import logging
+from functools import cache
 from typing import Any, Final
 
 from countersign.api.crds import build_crds, build_log_segment_crd
@@ -24,14 +25,19 @@ _MERGED_METADATA: Final = ("labels", "annotations")
 _log = logging.getLogger(__name__)
 
 
+@cache
+def _build_wanted_crds() -> tuple[dict[str, Any], ...]:
+    """The result is cached, because pydantic is slow to generate the schemas."""
+    return (*build_crds(), build_log_segment_crd())
+
+
 class CrdReconciler:
     """Makes the cluster's CRDs match those in this image, and checks them every ten seconds."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        # Built once, since pydantic is slow to generate the schemas.
-        self._wanted = [*build_crds(), build_log_segment_crd()]
+        self._wanted = _build_wanted_crds()
         self._in_sync_until = 0.0
 
     async def ensure_crds(self) -> None:

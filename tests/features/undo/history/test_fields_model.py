@@ -6,7 +6,7 @@ Each value is unique and names its writer, so the result shows whose work was lo
 import re
 from copy import deepcopy
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from countersign.features.undo.history.fields import (
@@ -68,7 +68,6 @@ def find_values(writer, tree):
     return set(re.findall(rf"{writer}-\d+", str(tree)))
 
 
-@settings(max_examples=300)
 @given(draw_edits())
 def test_update_that_nobody_followed_is_reverted_whole(edits):
     first, agent, _ = edits
@@ -76,14 +75,12 @@ def test_update_that_nobody_followed_is_reverted_whole(edits):
     assert (reverted, conflicts) == (original, [])
 
 
-@settings(max_examples=500)
 @given(draw_edits())
 def test_what_a_person_wrote_later_stays(edits):
     _, live, reverted, _ = play(*edits)
     assert find_values("person", reverted) == find_values("person", live)
 
 
-@settings(max_examples=500)
 @given(draw_edits())
 def test_what_the_agent_wrote_is_reverted_or_reported(edits):
     _, _, reverted, conflicts = play(*edits)
