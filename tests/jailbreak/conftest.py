@@ -120,6 +120,7 @@ def director(request, camp):
         return
     director = request.config.stash[_DIRECTOR] = ClusterSetupManager(camp.ground.own)
     yield director
+    del request.config.stash[_DIRECTOR]  # A broken cluster ends it before the session does.
     director.leave()
 
 
