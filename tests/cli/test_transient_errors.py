@@ -85,7 +85,7 @@ def count_attempts_until_failure(server, kubectl, error):
 def test_same_request_is_sent_again_after_a_transient_error(server, kubectl, error):
     server.fail_with(error, error)
     assert create(kubectl) == {}
-    assert server.requests == ['{"kind": "Namespace"}'] * 3
+    assert server.requests == ['{"kind":"Namespace"}'] * 3
 
 
 @pytest.mark.parametrize("error", CONNECTION_ERRORS)

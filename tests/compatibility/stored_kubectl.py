@@ -72,6 +72,8 @@ class Cluster:
     def send_raw(self, verb, url):
         address = urlsplit(url)
         query = parse_qs(address.query)
+        if address.path.endswith("/selfsubjectreviews"):
+            return self.answer(["auth", "whoami"], {})
         steps = address.path.split("/")[3 if url.startswith("/api/") else 4 :]
         if len(steps) < 3:
             steps = ["namespaces", "", *steps]
@@ -110,8 +112,12 @@ class Cluster:
             case ["create"]:
                 items = json.load(sys.stdin)["items"]
                 return {"items": [self.create(each, namespace) for each in items]}
-            case ["patch"] if "--dry-run" in flags:
-                return json.load(sys.stdin)
+            case ["patch", *_] if "--dry-run" in flags:
+                return {"kind": "ConfigMap"}
+            case ["patch", target]:
+                metadata = {"namespace": namespace, "name": target.partition("/")[2]}
+                document = {"kind": "ConfigMap", "metadata": metadata}
+                return self.annotate(document, json.loads(flags["--patch"]))
             case ["patch"]:
                 return self.annotate(json.load(sys.stdin), json.loads(flags["--patch"]))
             case ["get", resource, *names]:

@@ -6,6 +6,7 @@ no admission.
 
 import io
 from collections.abc import Collection
+from contextlib import nullcontext
 from copy import deepcopy
 from pathlib import Path
 from typing import Any
@@ -119,6 +120,9 @@ class FakeKubectl:
 
     def with_kubeconfig(self, _kubeconfig: str, _left_out: Collection[str] = ()) -> "FakeKubectl":
         return FakeKubectl(username=self.agent)
+
+    def share_login(self) -> nullcontext[None]:
+        return nullcontext()
 
     def without_stdin(self) -> "FakeKubectl":
         return self

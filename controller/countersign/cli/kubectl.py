@@ -2,70 +2,84 @@
 
 The user's kubeconfig, proxies, exec plugins and impersonation therefore all apply. Python's
 Kubernetes clients silently ignore some of these, and take four times as long to start.
+
+Each call starts a kubectl process (kubectl_process.py). A command with many requests sends them
+through a single one (kubectl_proxy.py). Either way, a failure is a KubectlError with a Status.
 """
 
-import io
 import json
 import os
 import re
 import shutil
-import subprocess
 import sys
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
-from functools import cached_property
-from threading import Lock, Thread
-from typing import IO, TYPE_CHECKING, Any, Final, Protocol, cast
+from collections import deque
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import cached_property, partial
+from http import HTTPStatus
+from threading import BoundedSemaphore, Lock, Thread
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+from urllib.parse import parse_qs, unquote
 
-from countersign.api.names import GROUP
-from countersign.cli.transient_errors import RETRY_SECONDS, find_transient_error
+from countersign.cli.interrupts import on_interrupt
+from countersign.cli.kubectl_process import run_process
+from countersign.cli.kubectl_text import parse_error_text
+from countersign.cli.remedies import explain_failure, has_known_remedy
+from countersign.cli.status import Status
+from countersign.cli.transient_errors import RETRY_SECONDS, find_transient_cause
 from countersign.kube.document import JsonObject, get_list, get_string, parse_api_json
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_for_display
 
 if TYPE_CHECKING:
-    from io import BufferedReader
+    from countersign.cli.kubectl_proxy import KubectlProxy
 
-_PROMPT_DELAY: Final = 0.5  # in seconds
-# limits the number of kubectl processes, since a file may name hundreds of objects
 _MAX_PARALLEL_CALLS: Final = 16
 # the first kubectl minor version whose --raw keeps the path of the server URL
 _FIRST_MINOR_KEEPING_PREFIX: Final = 34
+_METHODS: Final = {
+    "get": "GET",
+    "create": "POST",
+    "replace": "PUT",
+    "patch": "PATCH",
+    "delete": "DELETE",
+}
+_OBJECT_PATH: Final = re.compile(
+    r"/(?:api|apis/(?P<group>[^/]+))/(?P<version>[^/]+)(?:/namespaces/(?P<namespace>[^/]+))?"
+    r"/(?P<resource>[^/]+)/(?P<name>[^/]+)"
+)
+_SECONDS: Final = {"h": 3600, "m": 60, "s": 1, "": 1, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
+_T = TypeVar("_T")
 
 
 class KubectlError(CountersignError):
-    """kubectl failed.
+    """A request has failed, and `status` says why.
 
-    `answer` is what it printed. `str()` is the same, or advice on how to fix the error if that is
-    known.
+    `answer` is the error as kubectl prints it. `str()` is the same, or advice on how to fix the
+    error if that is known.
     """
 
-    def __init__(self, sentence: str, answer: str = "") -> None:
+    def __init__(self, sentence: str, answer: str = "", status: Status | None = None) -> None:
         super().__init__(sentence)
         self.answer = answer
+        self.status = status or parse_error_text(answer)
 
     @property
     def is_not_found(self) -> bool:
-        return "(NotFound)" in self.answer
+        return self.status.code == HTTPStatus.NOT_FOUND
 
     @property
     def is_conflict(self) -> bool:
-        return "(AlreadyExists)" in self.answer or "(Conflict)" in self.answer
+        return self.status.code == HTTPStatus.CONFLICT
 
     @property
     def is_forbidden(self) -> bool:
-        return "(Forbidden)" in self.answer
+        return self.status.code == HTTPStatus.FORBIDDEN
 
     @property
     def is_rbac_denial(self) -> bool:
-        """Whether RBAC denied the request, rather than an admission policy or webhook.
-
-        `kubectl create token` reports that without the text `(Forbidden)`.
-        """
-        return '" cannot ' in self.answer and (
-            self.is_forbidden or " is forbidden: " in self.answer
-        )
+        return self.status.is_rbac_denial
 
     @property
     def is_retryable(self) -> bool:
@@ -74,11 +88,11 @@ class KubectlError(CountersignError):
         Otherwise a person must fix something first.
         """
         return bool(self.answer) and not (
-            self.is_forbidden or self.is_not_found or _find_error_hint(self.answer)
+            self.is_forbidden or self.is_not_found or has_known_remedy(self.status)
         )
 
 
-class KubectlClient(Protocol):
+class KubectlClient(Hashable, Protocol):
     """Runs kubectl against the cluster of the current context. Each method raises KubectlError."""
 
     def run_json(self, *arguments: str) -> Any:
@@ -94,9 +108,10 @@ class KubectlClient(Protocol):
         """Create `document` in a dry run. Warnings are left to the real request."""
 
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
-        """Runs `kubectl VERB --raw PATH`, where the verb is get, create, replace or delete.
+        """Sends one request, and returns the object with which the API server answers.
 
-        kubectl changes neither the document nor the answer.
+        The verb is get, create, replace, patch or delete. A patch is a JSON merge patch. Neither
+        the document nor the answer is changed.
         """
 
     def run_text(self, *arguments: str) -> str:
@@ -125,7 +140,7 @@ class KubectlClient(Protocol):
 
 
 class Kubectl:
-    """Implements `KubectlClient` by starting a kubectl process for each call.
+    """Implements `KubectlClient`. Any thread may call it.
 
     `flags` are kubectl's own, such as --context=NAME, and are passed with each call.
 
@@ -158,30 +173,81 @@ class Kubectl:
         self._first_call_lock = Lock()
         self._has_started = False
         self._login_error: KubectlError | None = None
+        self._process_slots = BoundedSemaphore(_MAX_PARALLEL_CALLS)
+        self._proxy: KubectlProxy | None = None
+        self._proxy_lock = Lock()
+
+    @contextmanager
+    def share_login(self) -> Iterator[None]:
+        """In this block, `send_raw_request` uses one kubectl process, and so one login.
+
+        Never run somebody else's program in it. Where that process cannot start, as on Windows,
+        each request starts its own.
+        """
+
+        def interrupt() -> None:
+            if self._proxy:  # It ignores Ctrl-C.
+                self._proxy.stop(Status(message="The command was interrupted."))
+            raise KeyboardInterrupt
+
+        try:
+            self._proxy = self._start_proxy()
+            with on_interrupt(interrupt):
+                yield
+        finally:
+            if self._proxy:
+                self._proxy.close()
+                self._proxy = None
+
+    def _start_proxy(self) -> "KubectlProxy | None":
+        from countersign.cli.kubectl_proxy import KubectlProxy, ProxyUnavailableError  # noqa: PLC0415  # Imported lazily for a fast start
+
+        command = self.build_command_line()
+        timeout = _parse_request_timeout(self.flags)
+        try:
+            return KubectlProxy(command, self._build_environment(), _MAX_PARALLEL_CALLS, timeout)
+        except ProxyUnavailableError:
+            return None
 
     def run_json(self, *arguments: str) -> Any:
         return _parse_json_output(self.run_text(*arguments, "-o", "json"))
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         answer, stderr = self._run_waiting_for_first_authentication(
-            (verb, "-f", "-", *arguments, "-o", "json"), json.dumps(document)
+            (verb, "-f", "-", *arguments, "-o", "json"), _render_json(document)
         )
         _show_warnings(stderr)
         return _parse_json_output(answer)
 
     def try_creation(self, document: JsonObject) -> None:
         self._run_waiting_for_first_authentication(
-            ("create", "-f", "-", "--dry-run=server"), json.dumps(document)
+            ("create", "-f", "-", "--dry-run=server"), _render_json(document)
         )
 
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
-        body = ("-f", "-", *(["--validate=false"] if verb == "replace" else [])) if document else ()
-        arguments = (verb, f"--raw={self._raw_api_path_prefix}{path}", *body)
-        return _parse_json_output(
-            self._run_waiting_for_first_authentication(
-                arguments, json.dumps(document) if document else ""
-            )[0]
-        )
+        body = _render_json(document) if document else ""
+        if self._proxy:
+            send = partial(self._send_through_proxy, _METHODS[verb], path, body)
+            return _parse_json_output(self._retry(send))
+        if verb == "patch":  # It has no --raw.
+            return self.run_json("patch", *_build_patch_arguments(path, body))
+        arguments = [verb, f"--raw={self._raw_api_path_prefix}{path}"]
+        if body:
+            arguments += ["-f", "-"]
+        if verb == "replace":
+            arguments.append("--validate=false")
+        return _parse_json_output(self._run_waiting_for_first_authentication(arguments, body)[0])
+
+    def _send_through_proxy(self, method: str, path: str, body: str) -> str:
+        with self._proxy_lock:
+            if self._proxy and self._proxy.is_broken and (successor := self._start_proxy()):
+                self._proxy.close()
+                self._proxy = successor
+            proxy = cast("KubectlProxy", self._proxy)
+        answer = proxy.send(method, path, body.encode())
+        if isinstance(answer, Status):
+            raise _build_error(answer.describe(), answer)
+        return answer.decode(errors="replace")
 
     @cached_property
     def _raw_api_path_prefix(self) -> str:
@@ -234,36 +300,40 @@ class Kubectl:
         The returned stdout is empty if it was streamed. Calls may run concurrently. If a kubeconfig
         names an exec plugin, the others wait until the first call has authenticated and ended.
         """
+        run = partial(self._run_kubectl_process, arguments, document, stream_output=stream_output)
         # `kubectl config` and `--client` commands do not contact the API server
         if arguments[0] == "config" or "--client" in arguments:
-            return self._run_kubectl_process(arguments, document, stream_output=stream_output)
+            return run()
         with self._first_call_lock:
             if self._login_error:
                 raise self._login_error
             if not self._has_started and self._has_exec_plugin():
                 self._has_started = True
                 try:
-                    return self._run_with_retries(arguments, document, stream_output=stream_output)
+                    return self._retry(run)
                 except KubectlError as error:
-                    if self._keyboard and "from server" not in error.answer:
+                    if self._keyboard and error.status.code in (0, HTTPStatus.UNAUTHORIZED):
                         # Remember a failed login only for interactive calls. A non-interactive
                         # call prompts nobody, so it can be retried and may work later.
                         self._login_error = error
                     raise
             self._has_started = True
-        return self._run_with_retries(arguments, document, stream_output=stream_output)
+        return self._retry(run)
 
-    def _run_with_retries(
-        self, arguments: Sequence[str], document: str, *, stream_output: bool
-    ) -> tuple[str, str]:
+    def _retry(self, call: Callable[[], _T]) -> _T:
         retries = 0
         deadline = time.monotonic() + RETRY_SECONDS
         while True:
             try:
-                output = self._run_kubectl_process(arguments, document, stream_output=stream_output)
+                output = call()
             except KubectlError as error:
-                cause = find_transient_error(error.answer, was_reachable=self._has_reached_server)
-                if cause is None:
+                self._has_reached_server |= bool(error.status.code)
+                # Like kubectl, always obey Retry-After.
+                if 0 < error.status.retry_after < deadline - time.monotonic():
+                    time.sleep(error.status.retry_after)
+                    continue
+                cause = find_transient_cause(error.status, was_reachable=self._has_reached_server)
+                if cause is None or error.status.retry_after:
                     raise
                 limit = len(self._retry_pauses)
                 if cause in self._lasting_errors:
@@ -290,70 +360,58 @@ class Kubectl:
     def _run_kubectl_process(
         self, arguments: Sequence[str], document: str, *, stream_output: bool
     ) -> tuple[str, str]:
-        keyboard = None if self._keyboard else subprocess.DEVNULL
+        with self._process_slots:
+            ended = run_process(
+                self.build_command_line(*arguments),
+                self._build_environment(),
+                document,
+                keyboard=self._keyboard,
+                stream_output=stream_output,
+            )
+        if ended.failure:
+            raise _build_error(ended.stderr, ended.failure)
+        return ended.stdout, ended.stderr
+
+    def _build_environment(self) -> Mapping[str, str]:
         environment = {
             name: value for name, value in os.environ.items() if name not in self._removed_variables
         }
-        with subprocess.Popen(  # noqa: S603  # safe: runs kubectl by its full path, without a shell
-            self.build_command_line(*arguments),
-            stdin=subprocess.PIPE if document else keyboard,
-            stdout=None if stream_output else subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            env=environment if self._defaults else disable_kuberc(environment),
-        ) as kubectl:
-            try:
-                stdout_reader, stderr_reader = (
-                    _PipeReader(kubectl.stdout or io.BytesIO()),
-                    _PipeReader(kubectl.stderr),
-                )
-                if kubectl.stdin:
-                    with suppress(BrokenPipeError), kubectl.stdin as pipe:
-                        pipe.write(document.encode())
-                stderr_reader.forward_prompts()
-                answer = stdout_reader.read_all()
-            except SystemExit:  # a signal is terminating this process
-                kubectl.terminate()
-                # Do not close the pipes, since that would block while an exec plugin also has them
-                # open.
-                kubectl.stdout = kubectl.stderr = None
-                raise
-        if kubectl.returncode != 0:
-            raise _build_kubectl_error(stderr_reader.read_all().strip())
-        return answer, stderr_reader.read_all()[stderr_reader.printed_length :]
+        return environment if self._defaults else disable_kuberc(environment)
 
 
-class _PipeReader(Thread):
-    """Reads all that a program writes into a pipe."""
+def _build_error(answer: str, status: Status) -> KubectlError:
+    return KubectlError(explain_failure(status, answer), answer, status)
 
-    def __init__(self, pipe: IO[bytes] | None) -> None:
-        super().__init__(daemon=True)
-        self._pipe = cast("BufferedReader", pipe)
-        self._read = bytearray()
-        self.printed_length = 0
-        """How many characters have already been shown to the user."""
-        self.start()
 
-    def run(self) -> None:
-        with suppress(ValueError):  # Ctrl-C closes the pipe
-            while some := self._pipe.read1():
-                self._read += some
+def _render_json(document: JsonObject) -> str:
+    """Without spaces: a ControllerRevision stores its data verbatim, and Kubernetes compares bytes.
 
-    def read_all(self) -> str:
-        self.join()
-        return self._read.decode("utf-8", "replace")
+    With any other spelling, its controller cannot adopt it.
+    """
+    text = json.dumps(document, separators=(",", ":"), ensure_ascii=False)
+    for character in "<>&\u2028\u2029":  # Go escapes exactly these.
+        text = text.replace(character, f"\\u{ord(character):04x}")
+    return text.encode(errors="backslashreplace").decode()
 
-    def forward_prompts(self) -> None:
-        """Show what the program prints while it waits for the user, such as a device login code.
 
-        Its final output is not shown, since that is an error that the caller handles.
-        """
-        waiting = ""
-        while self.is_alive():
-            self.join(_PROMPT_DELAY)
-            if self.is_alive() and len(waiting) > self.printed_length:
-                sys.stderr.write(sanitize_for_display(waiting[self.printed_length :]))
-                self.printed_length = len(waiting)
-            waiting = self._read.decode("utf-8", "replace")
+def _build_patch_arguments(path: str, patch: str) -> list[str]:
+    location, _, query = path.partition("?")
+    found = cast("re.Match[str]", _OBJECT_PATH.fullmatch(location))
+    parts = {key: unquote(value or "") for key, value in found.groupdict().items()}
+    target = "{resource}.{version}.{group}/{name}".format_map(parts)
+    arguments = [target, "--type=merge", f"--patch={patch}"]
+    if parts["namespace"]:
+        arguments.append(f"--namespace={parts['namespace']}")
+    if "dryRun" in parse_qs(query):
+        arguments.append("--dry-run=server")
+    return arguments
+
+
+def _parse_request_timeout(flags: Sequence[str]) -> float | None:
+    """In seconds. `kubectl proxy` checks that flag, but does not apply it."""
+    given = [flag.partition("=")[2] for flag in flags if flag.startswith("--request-timeout=")]
+    parts = re.findall(r"(\d*\.?\d+)([a-z]*)", "".join(given[-1:]))
+    return sum(float(count) * _SECONDS.get(unit, 0) for count, unit in parts) or None
 
 
 def _escape_for_locale(argument: str) -> str:
@@ -445,14 +503,37 @@ def list_if_allowed(cluster: KubectlClient, resource: str, *flags: str) -> Seque
 
 
 def run_concurrently(*calls: Callable[[], Any]) -> list[Any]:
-    """Run the calls concurrently, each with its own kubectl process, and return their results.
+    """Run the calls concurrently, and return their results.
 
-    Raises the error of the first call that failed.
+    Raises the error of the first call that failed. After Ctrl-C it starts no further call, and
+    waits for those under way. A second Ctrl-C ends that wait.
     """
-    from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  # imported lazily, since most commands make only one call
+    from concurrent.futures import Future, wait  # noqa: PLC0415  # imported lazily, since most commands make only one call
 
-    with ThreadPoolExecutor(_MAX_PARALLEL_CALLS) as pool:
-        return [future.result() for future in [pool.submit(call) for call in calls]]
+    futures: list[Future[Any]] = [Future() for _ in calls]
+    queue = deque(zip(calls, futures, strict=True))
+
+    def work() -> None:
+        with suppress(IndexError):  # The queue is empty.
+            while True:
+                call, future = queue.popleft()
+                if future.set_running_or_notify_cancel():
+                    try:
+                        future.set_result(call())
+                    except BaseException as error:  # noqa: BLE001  # The caller's thread raises it.
+                        future.set_exception(error)
+
+    try:
+        # Python would wait at exit for the threads of a ThreadPoolExecutor.
+        for _ in calls[:_MAX_PARALLEL_CALLS]:
+            Thread(target=work, daemon=True).start()
+        wait(futures)
+    except KeyboardInterrupt:
+        wait([future for future in futures if not future.cancel()])
+        raise
+    finally:
+        queue.clear()
+    return [future.result() for future in futures]
 
 
 def _parse_json_output(output: str) -> Any:
@@ -463,75 +544,3 @@ def _parse_json_output(output: str) -> Any:
             f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {output[:100]!a}",
             output,
         ) from None
-
-
-NOT_INSTALLED: Final = "Countersign is not installed on this cluster. Check that this is the right context: kubectl config current-context"
-_REMEDIES: Final = (
-    (
-        r"localhost:8080 was refused|no configuration has been provided|Missing or incomplete configuration|current-context must exist",
-        "No cluster is configured. Set KUBECONFIG, or choose a context with --context (kubectl config get-contexts lists them).",
-    ),
-    (
-        rf"the server doesn't have a resource type|no matches for kind.*{re.escape(GROUP)}",
-        NOT_INSTALLED,
-    ),
-    (
-        r"You must be logged in|Unauthorized",
-        "The API server does not accept your credentials. Log in again, then retry.",
-    ),
-)
-
-
-_COUNTERSIGN_DENIAL: Final = re.compile(
-    rf'admission webhook "[^"]*{re.escape(GROUP)}" denied the request: '
-)
-
-
-_KLOG_LINE: Final = re.compile(r"(?m)^[EIW]\d{4} [\d:.]+ .*\n")
-"""Matches the lines that client-go logs before kubectl prints the same error in plain words."""
-
-
-def _find_error_hint(stderr: str) -> str:
-    """Returns advice for a known kubectl error, or "" if there is nothing to add to its message."""
-    return next((remedy for pattern, remedy in _REMEDIES if re.search(pattern, stderr)), "")
-
-
-def _build_kubectl_error(stderr: str) -> KubectlError:
-    answer = _KLOG_LINE.sub("", stderr)
-    # Countersign's denial message already says what to do
-    if denial := _COUNTERSIGN_DENIAL.search(answer):
-        return KubectlError(answer[denial.end() :], answer)
-    if remedy := _find_error_hint(answer):
-        return KubectlError(remedy, answer)
-    if KubectlError("", answer).is_rbac_denial:
-        return KubectlError(
-            f"{_get_last_line(answer)}\n{_suggest_fix_for_rbac_denial(answer)}", answer
-        )
-    return KubectlError(
-        answer
-        or "kubectl failed without an error message, probably because it was interrupted. Run the command again.",
-        answer,
-    )
-
-
-def _suggest_fix_for_rbac_denial(error_message: str) -> str:
-    """Whom to ask after RBAC has denied a request.
-
-    A ClusterRole of the chart is named only if it grants that request.
-    """
-    if 'User "system:serviceaccount:' in error_message:
-        return "If you are an AI agent, ask the person you work for. Otherwise, ask a cluster administrator for this permission."
-    ours = re.search(
-        rf'cannot (\w+) resource "(\w+)" in API group "{re.escape(GROUP)}"', error_message
-    )
-    if ours and ours[1] in ("get", "list", "watch"):
-        return "Ask a cluster administrator for the ClusterRole countersign-reviewer if you approve change requests, or countersign-viewer if you only read them."
-    if ours and ours.groups() == ("create", "approvals"):
-        return "Ask a cluster administrator for the ClusterRole countersign-reviewer."
-    return (
-        "Ask a cluster administrator to grant you this permission, or to run the command for you."
-    )
-
-
-def _get_last_line(output: str) -> str:
-    return output.splitlines()[-1]

@@ -10,8 +10,9 @@ from countersign.api.suspension import describe_suspension, is_suspended, is_sus
 from countersign.api.types import Suspension
 from countersign.api.views import read_agent
 from countersign.cli.commands.doctor_setup import MAX_NAMES_LISTED, Finding, FindingState
-from countersign.cli.kubectl import NOT_INSTALLED, KubectlClient, KubectlError
+from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.program_name import get_program_name
+from countersign.cli.remedies import NOT_INSTALLED
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_time

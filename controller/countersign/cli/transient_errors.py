@@ -1,47 +1,42 @@
-"""Recognises the errors that usually pass within seconds. kubectl reports them only as text."""
+"""Recognises the errors that usually pass within seconds."""
 
 import re
 from typing import Final
+
+from countersign.cli.status import UNREACHABLE, Status
 
 RETRY_PAUSES: Final = (0.5, 1, 2, 4, 8)
 """In seconds. Together they outlast an election in etcd, or the restart of a webhook's pod."""
 RETRY_SECONDS: Final = 90
 """A call that has taken longer is not repeated. One timeout of the API server takes 60 seconds."""
 
-_SERVER_ERRORS: Final = (
-    r'failed calling webhook "[^"]*"',
-    r"etcdserver: (leader changed|no leader|request timed out|too many requests)",
-    r"rpc error: code = (Unavailable|DeadlineExceeded)",
-    r"Error from server \((TooManyRequests|InternalError|ServiceUnavailable|(Server)?Timeout)\)",
-    # A new ResourceQuota denies creations until its controller has counted the objects.
-    r"status unknown for quota",
+# A webhook that cannot decide just now, as ours under load, denies with one of these reasons too.
+_BUSY: Final = ("TooManyRequests", "ServiceUnavailable")
+_FAILING: Final = ("InternalError", "Timeout", "ServerTimeout")
+# A denial is final, whichever errors it quotes. A Service's taken health check port is reported as
+# an internal error.
+_FINAL: Final = re.compile(r"denied (the )?request|is already allocated")
+# The API server has no reason for these. A new ResourceQuota denies creations until its controller
+# has counted the objects.
+_PASSING: Final = re.compile(
+    r'failed calling webhook "[^"]*"|status unknown for quota'
+    r"|etcdserver: (leader changed|no leader|request timed out|too many requests)"
+    r"|rpc error: code = (Unavailable|DeadlineExceeded)"
 )
-_CONNECTION_ERRORS: Final = (
-    r"connection to the server \S+ was refused|connection refused",
-    r"connection reset by peer|broken pipe|: (unexpected )?EOF\b",
-    r"http2: (client connection lost|server sent GOAWAY)|stream error: ",
-    r"i/o timeout|TLS handshake timeout|Client\.Timeout|context deadline exceeded",
-)
-# A webhook that cannot decide just now, as ours under load, denies with one of these statuses.
-_BUSY_WEBHOOK: Final = r'\((?:ServiceUnavailable|TooManyRequests)\): .*?(admission webhook "[^"]*")'
-# Otherwise these are final, whichever errors their text quotes.
-_FINAL_ANSWERS: Final = r"denied (the )?request| is invalid|getting credentials"
 
 
-def find_transient_error(stderr: str, *, was_reachable: bool) -> str | None:
-    """Return the words that show the error to be transient, if there are any.
+def find_transient_cause(status: Status, *, was_reachable: bool) -> str | None:
+    """Return a name for the error if it is transient. Errors with one cause get the same name.
 
     A failed connection counts only if the API server `was_reachable`. Otherwise the address is
     probably wrong or the VPN is off, and the user should learn that at once.
     """
-    if busy := re.search(_BUSY_WEBHOOK, stderr):
-        return busy[1]
-    if re.search(_FINAL_ANSWERS, stderr):
+    if status.reason in _BUSY or (status.reason == UNREACHABLE and was_reachable):
+        return status.reason
+    if not status.code or status.reason == "Invalid" or _FINAL.search(status.message):
         return None
-    patterns = list(_SERVER_ERRORS)
-    if was_reachable:
-        patterns += _CONNECTION_ERRORS
-    for pattern in patterns:
-        if found := re.search(pattern, stderr):
-            return found[0]
+    if passing := _PASSING.search(status.message):
+        return passing[0]
+    if status.reason in _FAILING:
+        return status.reason
     return None

@@ -99,11 +99,14 @@ def build_helm_record(revision, status, release="web", kind="Secret", manifest="
 
 def _matches_selector(selector, labels):
     for term in re.findall(r"[^,(]+(?:\([^)]*\))?", selector):
-        key, operator, value = re.fullmatch(r"(\S+?)(=|>| in )(.+)", term).groups()
+        key, operator, value = re.fullmatch(r"(\S+?)(?:(=|>| in )(.+))?", term).groups("")
         values = value.strip("()").split(",")
         if any(len(each) > 63 for each in values):
             raise KubectlError("unable to parse requirement", "Error from server (BadRequest)")
-        if operator == ">":
+        if not operator:
+            if key not in labels:
+                return False
+        elif operator == ">":
             if int(labels.get(key, 0)) <= int(value):
                 return False
         elif labels.get(key) not in values:
@@ -119,7 +122,8 @@ class HistoryCluster(FakeRetentionCluster):
     garbage collector.
 
     `errors` maps a verb and a part of a path to the API server's answer. `meanwhile` runs once,
-    before the next write outside the history. `mutate` is a mutating webhook.
+    before the next write outside the history. `mutate` is a mutating webhook, and `admit` a
+    validating one.
     """
 
     def __init__(self, monkeypatch):
@@ -129,6 +133,7 @@ class HistoryCluster(FakeRetentionCluster):
         self.discovery = {}
         self.meanwhile = None
         self.mutate = lambda _: None
+        self.admit = lambda _verb, _document: None
         self.calls = []
         self._numbers = count(1)
         self._lock = RLock()
@@ -258,26 +263,15 @@ class HistoryCluster(FakeRetentionCluster):
 
     # --- kubectl ---
 
-    def run_text(self, *arguments):
-        match arguments:
-            case ["get", kind, *rest]:
-                return super().run_text("get", kind.lower(), *rest)
-        return super().run_text(*arguments)
-
-    def send_manifest(self, verb, document, *arguments):
-        if document["kind"] != "List":
-            return super().send_manifest(verb, document, *arguments)
-        with self._lock:
-            for each in document["items"]:
-                self._raise_if_told("create", f"/namespaces/{STORE}/{each['kind'].lower()}s")
-                self._store_in_history(each)
-        return {}
-
     def send_raw_request(self, verb, path, document=None):
         with self._lock:
+            if verb == "patch" or path.endswith("/selfsubjectreviews"):
+                return super().send_raw_request(verb, path, document)
             path, _, query = unquote(path).partition("?")
             self._raise_if_told(verb, path)
             options = {key: values[0] for key, values in parse_qs(query).items()}
+            if verb == "create" and f"/namespaces/{STORE}/" in path:
+                return self._store_in_history(document)
             if verb != "get":
                 return self._write(verb, path, deepcopy(document), options)
             if path in self.discovery:
@@ -305,7 +299,8 @@ class HistoryCluster(FakeRetentionCluster):
                 raise KubectlError(answer, answer)
 
     def _write(self, verb, path, document, options):
-        if STORE not in path and self.meanwhile:
+        is_dry_run = "dryRun" in options
+        if STORE not in path and self.meanwhile and not is_dry_run:
             action = self.meanwhile
             self.meanwhile = None
             action()
@@ -313,11 +308,14 @@ class HistoryCluster(FakeRetentionCluster):
             old = super().send_raw_request("get", path)
             if not get_mapping(document, "preconditions").items() <= old["metadata"].items():
                 raise KubectlError(CONFLICT, CONFLICT)
+            if is_dry_run:
+                return old
             self.calls.append((verb, old["metadata"]["name"]))
             return super().send_raw_request(verb, path)
         if not isinstance(document.get("kind"), str) or f"/{document['kind'].lower()}s" not in path:
             raise KubectlError("the kind is wrong", "Error from server (BadRequest)")
         old = self.read(document)
+        self.admit(verb, document)
         if verb == "create":
             if old:
                 raise KubectlError("exists", "Error from server (AlreadyExists)")
@@ -334,6 +332,8 @@ class HistoryCluster(FakeRetentionCluster):
             raise KubectlError(CONFLICT, CONFLICT)
         elif "status" in old and not path.endswith("/status"):
             document["status"] = old["status"]
+        if is_dry_run:
+            return document
         self.mutate(document)
         changed = {
             f"f:{key}": {}

@@ -53,7 +53,30 @@ _SERVED = {
 
 def _describe_kind(kind):
     is_namespaced = not kind.startswith(("ClusterRole", "CustomResource", "Namespace"))
-    return {"kind": kind, "name": f"{kind.lower()}s", "namespaced": is_namespaced}
+    verbs = ["list", "delete"]
+    return {"kind": kind, "name": f"{kind.lower()}s", "namespaced": is_namespaced, "verbs": verbs}
+
+
+def _discover(path):
+    groups = {}
+    for served in _SERVED:
+        if found := re.fullmatch("/apis/(.+)/(.+)", served):
+            groups[f"/apis/{found[1]}"] = {"name": found[1], "versions": [{"version": found[2]}]}
+    if path == "/apis":
+        return {"groups": list(groups.values())}
+    return groups.get(path) or {
+        "resources": list(map(_describe_kind, _SERVED.get(path, "").split()))
+    }
+
+
+def _merge(document, patch):
+    for key, value in patch.items():
+        if value is None:
+            document.pop(key, None)
+        elif isinstance(value, dict):
+            _merge(document.setdefault(key, {}), value)
+        else:
+            document[key] = value
 
 
 def run_undo(cluster, terminal, name, now, **wishes):
@@ -202,50 +225,9 @@ class FakeRetentionCluster(FakeKubectl):
             name: each for (each_kind, _, name), each in self.objects.items() if each_kind == kind
         }
 
-    def run_text(self, *arguments: str) -> str:
-        match arguments:
-            case ["get", resource, *rest] if "--ignore-not-found" in rest:
-                place = next(
-                    (each.partition("=")[2] for each in rest if each.startswith("--namespace=")), ""
-                )
-                names = rest[
-                    : next(index for index, each in enumerate(rest) if each.startswith("-"))
-                ]
-                kind = resource.partition(".")[0]
-                plural = kind if kind.endswith("s") else self._build_object_key({"kind": kind})[0]
-                self._raise_if_unreadable(plural)
-                found = [self.objects.get((plural, place, name)) for name in names]
-                there = [each for each in found if each]
-                return json.dumps({"items": there} if len(names) > 1 else there[0]) if there else ""
-            case ["api-resources", *_]:
-                apis = {key[0]: each["apiVersion"] for key, each in self.objects.items() if key[1]}
-                for plural in apis:
-                    self._raise_if_unreadable(plural)
-                return "\n".join(
-                    f"{plural}.{api.rpartition('/')[0]}".rstrip(".") for plural, api in apis.items()
-                )
-            case _:
-                return super().run_text(*arguments)
-
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
-        key = self._build_object_key(document)
-        if error := self.refused.get(key[2]):
+        if error := self.refused.get(document["metadata"]["name"]):
             raise error
-        if verb == "patch":
-            if "--dry-run=server" not in arguments:
-                self.on_write()
-                patch = json.loads(
-                    next(
-                        each.partition("=")[2] for each in arguments if each.startswith("--patch=")
-                    )
-                )
-                notes = (
-                    self.objects[key]["metadata"]["annotations"] | patch["metadata"]["annotations"]
-                )
-                self.objects[key]["metadata"]["annotations"] = {
-                    name: value for name, value in notes.items() if value is not None
-                }
-            return self.objects[key]
         self.made += 1
         self.on_write()
         new = {"uid": f"made-{self.made}", "creationTimestamp": render_time(LATER)}
@@ -261,13 +243,16 @@ class FakeRetentionCluster(FakeKubectl):
 
     def send_raw_request(self, verb: str, path: str, document: Any = None) -> Any:
         """This fake supports neither selectors nor versions."""
-        if re.fullmatch(r"/api/v1|/apis/[^/]+(/[^/]+)?", path):
-            return {"resources": list(map(_describe_kind, _SERVED.get(path, "").split()))}
+        if re.fullmatch(r"/api/v1|/apis(/[^/]+){0,2}", path):
+            return _discover(path)
+        if path.endswith("/selfsubjectreviews"):
+            return {"status": {"userInfo": {"username": self.username}}}
+        is_dry_run = "dryRun=All" in path
         steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
         namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
         self._raise_if_unreadable(plural)
         if verb == "create":
-            return self.send_manifest(verb, document)
+            return self.send_manifest(verb, document, *["--dry-run=server"] * is_dry_run)
         if not name:
             return {
                 "items": [
@@ -277,7 +262,14 @@ class FakeRetentionCluster(FakeKubectl):
                 ]
             }
         found = self._get(plural, [name, f"--namespace={namespace}"])
-        if verb == "delete":
+        if verb == "patch" and name in self.refused:
+            raise self.refused[name]
+        if is_dry_run:
+            return found
+        if verb == "patch":
+            self.on_write()
+            _merge(self.objects[plural, namespace, name], document)
+        elif verb == "delete":
             del self.objects[plural, namespace, name]
         elif verb == "replace":
             self.put(

@@ -272,18 +272,13 @@ def test_nothing_is_deleted_if_the_pvcs_cannot_be_read(shop):
     assert (shop.undo(created=True), shop.calls) == (1, [])
 
 
-@pytest.mark.parametrize(
-    ("kind", "name", "unreadable"),
-    [("Ledger", "books", {"ledgers"}), ("Role", "-books", set())],
-    ids=["the user may not read it", "kubectl would take its name for a flag"],
-)
-def test_nothing_is_deleted_if_an_owner_of_a_pvc_cannot_be_read(shop, kind, name, unreadable):
+def test_nothing_is_deleted_if_an_owner_of_a_pvc_cannot_be_read(shop):
     new = shop.create(EXTRA, KIRO)
-    between = shop.create(build(kind, name, metadata={"ownerReferences": [refer_to(new)]}))
+    between = shop.create(build("Ledger", "books", metadata={"ownerReferences": [refer_to(new)]}))
     shop.create(
         build("PersistentVolumeClaim", "data", metadata={"ownerReferences": [refer_to(between)]})
     )
-    shop.unreadable = unreadable
+    shop.unreadable = {"ledgers"}
     assert (shop.undo(created=True), shop.calls) == (1, [])
     assert "cannot read which PVCs would be deleted with it" in shop.shown
 
@@ -313,10 +308,13 @@ def test_upgrade_with_a_privileged_step_is_skipped_as_a_whole(shop):
 
 
 @pytest.mark.parametrize("field", ["kind", "name"])
-def test_owner_reference_cannot_pass_a_flag_to_kubectl(shop, monkeypatch, field):
-    owner = refer_to(shop.create(EXTRA, KIRO)) | {field: "--flag"}
+def test_owner_reference_cannot_choose_the_path_of_a_request(shop, monkeypatch, field):
+    owner = refer_to(shop.create(EXTRA, KIRO)) | {field: "../secrets?--flag"}
     shop.create(build("PersistentVolumeClaim", "data", metadata={"ownerReferences": [owner]}))
-    asked = []
-    run_text = shop.run_text
-    monkeypatch.setattr(shop, "run_text", lambda *words: asked.extend(words) or run_text(*words))
-    assert (shop.undo(created=True), shop.calls, "--flag" in asked) == (1, [], False)
+    paths = []
+    send = shop.send_raw_request
+    monkeypatch.setattr(
+        shop, "send_raw_request", lambda *sent: paths.append(sent[1]) or send(*sent)
+    )
+    assert (shop.undo(created=True), shop.calls) == (1, [])
+    assert [path for path in paths if "../" in path or "?--flag" in path] == []

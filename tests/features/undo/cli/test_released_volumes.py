@@ -85,6 +85,11 @@ class Cluster(FakeRetentionCluster):
         self.patches[arguments[2]] = json.loads(arguments[-1].removeprefix("--patch="))
         return "patched"
 
+    def send_raw_request(self, verb, path, document=None):
+        if verb == "patch" and "/persistentvolumes/" in path:
+            self.patches[path.rpartition("/")[2]] = document
+        return super().send_raw_request(verb, path, document)
+
     def undo(self, name, *typed, **flags):
         return run_undo(self, self.build_interactive_terminal(*typed), name, LATER, **flags)
 

@@ -108,20 +108,14 @@ def test_missing_copy_may_never_have_been_stored(shop, capsys):
 
 
 @pytest.mark.parametrize(
-    ("verb", "said"),
+    ("answer", "said"),
     [
-        ("create", "the write to the history was denied"),
-        ("get", "could not be read to check the copy"),
+        (FORBIDDEN, "the write to the history was denied"),
+        ("Error from server (InternalError): etcd is full", "the write to the history failed"),
     ],
 )
-def test_copy_that_fails_names_the_step_that_failed(shop, verb, said):
+def test_copy_that_fails_names_the_step_that_failed(shop, answer, said):
     shop.create(build("Ledger", "new"), KIRO)
-    send = shop.send_manifest
-
-    def fail_from_now_on(*arguments):
-        shop.errors[verb, f"{STORE}/secrets"] = FORBIDDEN
-        return send(*arguments)
-
-    shop.send_manifest = fail_from_now_on
+    shop.errors["create", f"{STORE}/secrets"] = answer
     assert (shop.undo(created=True), shop.calls) == (1, [])
     assert said in shop.shown

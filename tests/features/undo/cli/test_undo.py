@@ -95,15 +95,15 @@ def test_undo_restores_the_namespace_with_its_volumes_and_workloads(cluster):
 
 
 def test_undo_lists_pvcs_instead_of_getting_each_by_name(cluster, monkeypatch):
-    """kubectl needs 0.2 seconds for each name, and the command polls many times."""
+    """The command polls many times."""
     cluster.add_retained_deletion(claims=40)
-    asked, ask = list[int](), cluster.run_text
-    monkeypatch.setattr(
-        cluster, "run_text", lambda *arguments: asked.append(len(arguments)) or ask(*arguments)
-    )
+    sent = []
+    send = cluster.send_raw_request
+    monkeypatch.setattr(cluster, "send_raw_request", lambda *call: sent.append(call) or send(*call))
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
     assert len(cluster.get_bound_pvcs()) == 40
-    assert max(asked) < 20
+    assert [call for call in sent if call[0] == "get" and "/persistentvolumes/" in call[1]] == []
+    assert [call for call in sent if call[0] == "get" and "claims/" in call[1]] == []
 
 
 def test_undo_changes_nothing_without_confirmation(cluster):

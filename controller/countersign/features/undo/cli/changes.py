@@ -104,7 +104,8 @@ def changes_command(arguments: Sequence[str]) -> int:
         build_kubectl(options),
         HistoryFilter(options.by, options.since, options.namespace, options.names),
     )
-    with explain_permission_errors(cluster, shlex.join(["changes", *arguments])):
+    command = shlex.join(["changes", *arguments])
+    with cluster.share_login(), explain_permission_errors(cluster, command):
         show_changes(
             cluster, Terminal(), choice, SystemClock().now(), output_format=options.output or ""
         )

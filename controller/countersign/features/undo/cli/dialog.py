@@ -7,9 +7,10 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.names import MANUAL
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_yellow
+from countersign.features.undo.cli.read.live import read_username
 from countersign.kube.errors import CountersignError
 
 _POLL_SECONDS: Final = 0.5
@@ -58,12 +59,12 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
     try:
         yield
     except KubectlError as error:
-        if not (error.is_forbidden or error.is_rbac_denial):
+        if not error.is_forbidden:
             raise
         ask = f"Ask the person you work for to run: {get_program_name()} {command}"
-        if sentences.DENIED_TO_AGENTS in error.answer:
+        if sentences.DENIED_TO_AGENTS in error.status.message:
             raise CountersignError(f"Agents may not run this command. {ask}") from None
-        if fetch_username(cluster).startswith("system:serviceaccount:"):
+        if read_username(cluster).startswith("system:serviceaccount:"):
             raise CountersignError(
                 f"{error.answer.splitlines()[-1]}\nAgents may not run this command. {ask}"
             ) from None

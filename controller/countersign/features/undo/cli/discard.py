@@ -73,10 +73,8 @@ def discard_command(arguments: Sequence[str]) -> int:
     if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
         parser.error("specify what to delete: exactly one of NAME, --secret and --all")
     cluster = build_kubectl(options)
-    with explain_permission_errors(
-        cluster,
-        shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))]),
-    ):
+    command = shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))])
+    with cluster.share_login(), explain_permission_errors(cluster, command):
         if options.secret:
             return discard_history_entries(
                 cluster, Terminal(), options.secret, yes=options.yes, only_secret_values=True

@@ -82,9 +82,8 @@ def undo_command(arguments: Sequence[str]) -> int:
     now = SystemClock().now()
     choice = HistoryFilter(options.by, options.since, options.namespace, options.name)
     wishes = UndoOptions(*(getattr(options, each) for each in UndoOptions._fields))
-    with explain_permission_errors(
-        cluster, shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])
-    ):
+    command = shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])
+    with cluster.share_login(), explain_permission_errors(cluster, command):
         if not any(choice):
             print_restorable_deletions(cluster, terminal, now)
             return 0

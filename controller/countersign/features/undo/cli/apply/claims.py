@@ -1,6 +1,5 @@
 """Binds restored PVCs to their old PersistentVolumes. The functions raise CountersignError."""
 
-import json
 from collections.abc import Mapping, Sequence
 from functools import partial
 
@@ -14,7 +13,12 @@ from countersign.features.undo.cli.plan.claims import find_retaining_record, nee
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name, is_bound, may_use_claim
-from countersign.features.undo.cli.read.live import is_deleted, read_live_objects, read_volumes
+from countersign.features.undo.cli.read.live import (
+    VOLUMES,
+    is_deleted,
+    read_live_objects,
+    read_volumes,
+)
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_string, get_uid
 
@@ -62,9 +66,7 @@ def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
         "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {ANNOTATION_KEPT: None}},
         "spec": {"persistentVolumeReclaimPolicy": "Retain"},
     }
-    context.cluster.run_text(
-        "patch", "persistentvolume", name, "--type=merge", f"--patch={json.dumps(patch)}"
-    )
+    context.cluster.send_raw_request("patch", VOLUMES._replace(name=name).api_path, patch)
     context.terminal.print_line(
         f"{remains}, whose reclaim policy is now Retain. Delete that volume yourself when you no longer need it."
     )

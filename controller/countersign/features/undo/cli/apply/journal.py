@@ -3,10 +3,10 @@
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.plan.rewind import list_unreverted_fields
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.history import (
@@ -15,7 +15,7 @@ from countersign.features.undo.cli.read.history import (
     LABEL_RUN,
     HistoryStore,
 )
-from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.cli.read.live import read_username
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import (
     CREATE,
@@ -34,7 +34,7 @@ from countersign.features.undo.history.storage import (
     generate_entry_name,
 )
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, get_name, get_string, get_uid
+from countersign.kube.document import Json, JsonObject, get_mapping, get_name, get_string, get_uid
 
 _MIN_RETENTION: Final = timedelta(days=1)
 PlannedWrite = tuple[UndoStep, str, JsonObject]
@@ -53,7 +53,7 @@ class UndoJournal:
 
     @cached_property
     def username(self) -> str:
-        return fetch_username(self._cluster)
+        return read_username(self._cluster)
 
     def has_history_entry(self, uid: str) -> bool:
         """Whether the history has an entry for this object, other than its creation by a person."""
@@ -159,34 +159,27 @@ class UndoJournal:
         )
 
     def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
-        """Creates the objects, and returns those that exist afterwards, by name.
+        """Creates the objects, and returns those that exist afterwards, by name."""
+        path = f"{self._store.root}/{resource}"
+        made = run_concurrently(*(partial(self._create_object, path, each) for each in documents))
+        return {get_name(document): document for document in made if document}
 
-        It makes a single kubectl call to create them, which is much faster than one for each.
-        """
-        if not documents:
-            return {}
-        together = {"apiVersion": "v1", "kind": "List", "items": documents}
+    def _create_object(self, path: str, document: JsonObject) -> JsonObject | None:
         try:
-            self._cluster.send_manifest(
-                "create", together, "--validate=false", f"--namespace={self._store.namespace}"
+            try:
+                return get_mapping(self._cluster.send_raw_request("create", path, document))
+            except KubectlError as error:
+                if not error.is_conflict:
+                    raise
+            # Its name is random, so this is our own request, which was repeated.
+            return get_mapping(
+                self._cluster.send_raw_request("get", f"{path}/{get_name(document)}")
             )
         except KubectlError as error:
-            # kubectl continues after a failure and its output cannot be parsed as one document, so
-            # list the objects below to learn which were created.
-            self.fault = (
-                "the write to the history was denied"
-                if error.is_forbidden
-                else "the write to the history failed"
-            )
-        try:
-            found = list_all_pages(
-                self._cluster, f"{self._store.root}/{resource}", f"{LABEL_RUN}={self.name}"
-            )
-            wanted = set(map(get_name, documents))
-            return {get_name(each): each for each in found if get_name(each) in wanted}
-        except KubectlError:
-            self.fault = "the history could not be read to check the copy"
-            return {}
+            self.fault = "the write to the history failed"
+            if error.is_forbidden:
+                self.fault = "the write to the history was denied"
+            return None
 
 
 def _list_finished_changes(step: UndoStep) -> Iterator[tuple[str, list[str]]]:

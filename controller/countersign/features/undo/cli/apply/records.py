@@ -3,17 +3,21 @@
 The functions raise CountersignError.
 """
 
-import json
 from collections.abc import Mapping, Sequence
 
-from countersign.api.names import ANNOTATION_REVOKED, ANNOTATION_UNDO, ANNOTATION_UNDONE, UNDONE
+from countersign.api.names import (
+    ANNOTATION_REVOKED,
+    ANNOTATION_UNDO,
+    ANNOTATION_UNDONE,
+    API_ROOT,
+    UNDONE,
+)
 from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.cli.request_names import CHANGE_REQUESTS
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
-from countersign.features.undo.cli.read.live import get_existing_objects
+from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.kube.document import JsonObject, get_list, get_string
+from countersign.kube.document import get_list, get_string
 from countersign.kube.times import render_time
 
 
@@ -21,18 +25,19 @@ def annotate_record(
     cluster: KubectlClient,
     record: DeletionRecord,
     annotations: Mapping[str, str | None],
-    *flags: str,
+    *,
+    dry_run: bool = False,
 ) -> None:
-    patch = json.dumps({"metadata": {"annotations": annotations}})
-    metadata = {"name": record.name, "namespace": record.own_namespace}
-    document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
-    cluster.send_manifest("patch", document, "--type=merge", f"--patch={patch}", *flags)
+    path = f"/api/v1/namespaces/{record.own_namespace}/configmaps/{record.name}"
+    if dry_run:
+        path += "?dryRun=All"
+    cluster.send_raw_request("patch", path, {"metadata": {"annotations": annotations}})
 
 
 def check_permission(context: Context, records: Sequence[DeletionRecord]) -> None:
     revoked = {ANNOTATION_REVOKED: render_time(context.now)}
     for record in records:
-        annotate_record(context.cluster, record, revoked, "--dry-run=server")
+        annotate_record(context.cluster, record, revoked, dry_run=True)
 
 
 def request_volumes(
@@ -52,13 +57,11 @@ def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> Non
             "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again. Ask a cluster administrator to upgrade Countersign."
         )
         return
-    names = [each.name for each in records]
+    paths = [f"{API_ROOT}/changerequests/{record.name}" for record in records]
     try:
         wait_until(
             context.terminal,
-            lambda: all(
-                map(_is_revoked, get_existing_objects(context.cluster, CHANGE_REQUESTS, names))
-            ),
+            lambda: all(_is_revoked(context.cluster, path) for path in paths),
             "the operator has revoked the approvals of the deletion",
             "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
         )
@@ -70,6 +73,9 @@ def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> Non
         )
 
 
-def _is_revoked(change_request: JsonObject) -> bool:
+def _is_revoked(cluster: KubectlClient, path: str) -> bool:
+    change_request = get_object_or_empty(cluster, path)
+    if not change_request:
+        return True
     conditions = get_list(change_request, "status", "conditions")
     return any(get_string(each, "type") == UNDONE for each in conditions)

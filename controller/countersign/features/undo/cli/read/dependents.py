@@ -3,7 +3,8 @@
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects, run_concurrently
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import get_existing_objects, list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
@@ -21,13 +22,11 @@ from countersign.kube.document import (
 def read_owner(cluster: KubectlClient, namespace: str, reference: JsonObject) -> JsonObject:
     """The object with the kind and the name of an ownerReference, if any. Raises KubectlError."""
     kind, name = identify_owner(reference)
-    if kind.startswith("-") or name.startswith("-"):
-        raise KubectlError(f"kubectl would take the owner {kind}/{name} for a flag.")
     return next(iter(get_existing_objects(cluster, kind, [name], namespace)), {})
 
 
 def identify_owner(reference: JsonObject) -> tuple[str, str]:
-    """The owner's kind, as kubectl accepts it, and its name."""
+    """The owner's kind, such as `Deployment.apps`, and its name."""
     group = get_string(reference, "apiVersion").rpartition("/")[0]
     return f"{get_string(reference, 'kind')}.{group}".rstrip("."), get_string(reference, "name")
 
@@ -66,17 +65,15 @@ def read_dependents(
     """
     owned: dict[str, dict[ObjectLocation, JsonObject]] = {}
 
-    def index(kind: str, namespace: str) -> None:
-        resource, _, group = kind.partition(".")
-        for document in list_objects(cluster, kind, f"--namespace={namespace}"):
-            version = get_string(document, "apiVersion").rpartition("/")[2]
-            place = ObjectLocation(group, version, resource, namespace, get_name(document))
+    def index(collection: ObjectLocation) -> None:
+        for document in list_all_pages(cluster, collection.collection_path):
+            place = collection._replace(name=get_name(document))
             for uid in get_owner_uids(document):
                 owned.setdefault(uid, {})[place] = document
 
-    kinds = cluster.run_text("api-resources", "--namespaced", "--verbs=list,delete", "-o=name")
+    kinds = ServedKinds(cluster).list_namespaced()
     for namespace in set(map(get_namespace, owners)):
-        run_concurrently(*(partial(index, kind, namespace) for kind in kinds.split()))
+        run_concurrently(*(partial(index, kind._replace(namespace=namespace)) for kind in kinds))
     found: dict[ObjectLocation, JsonObject] = {}
     waiting = list(owners)
     while waiting:

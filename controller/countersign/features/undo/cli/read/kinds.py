@@ -2,10 +2,11 @@
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache, partial
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.read.live import get_object_or_empty
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_list, get_string
 
@@ -17,46 +18,101 @@ class ServedKinds:
 
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
-        self._documents: dict[str, JsonObject] = {}
+        self._documents: dict[str, JsonObject | KubectlError] = {}
+
+    def find(
+        self, group: str, name: str, namespace: str = "", version: str = ""
+    ) -> ObjectLocation | None:
+        """The collection of `deployments` or `Deployment`, or None if it is not served.
+
+        It is in `version` if possible, and has no namespace if the kind is cluster-scoped. Raises
+        KubectlError.
+        """
+        for kind, resource in self._list_resources(group, version):
+            if name in (kind.resource, resource.get("kind")):
+                if resource.get("namespaced"):
+                    return kind._replace(namespace=namespace)
+                return kind
+        return None
 
     def locate(self, api_version: str, kind: str, namespace: str, name: str) -> ObjectLocation:
         """A kind that is not served gets its usual plural. Reading it then finds nothing."""
         group, _, version = api_version.rpartition("/")
-        for served_version, resource in self._list_resources(group, version):
-            if resource.get("kind") == kind:
-                if not resource.get("namespaced"):
-                    namespace = ""
-                return ObjectLocation(group, served_version, resource["name"], namespace, name)
+        with suppress(KubectlError):  # Reading the objects of this group reports the error.
+            if served := self.find(group, kind, namespace, version):
+                return served._replace(name=name)
         return ObjectLocation(group, version, _guess_plural(kind.lower()), namespace, name)
 
     def serves(self, place: ObjectLocation) -> bool:
-        resources = self._list_resources(place.group, place.version)
-        return any(resource["name"] == place.resource for _, resource in resources)
+        with suppress(KubectlError):
+            return self.find(place.group, place.resource, version=place.version) is not None
+        return False
 
-    def _list_resources(self, group: str, version: str) -> Iterator[tuple[str, JsonObject]]:
-        """Yields each with its version: first those of this version, then those of the others."""
-        if not re.fullmatch(f"({_NAME})?/{_NAME}", f"{group}/{version}"):
+    def list_namespaced(self) -> list[ObjectLocation]:
+        """The namespaced kinds that can be listed and deleted. Raises KubectlError."""
+        kinds: dict[str, ObjectLocation] = {}
+
+        def add(group: str, version: str) -> None:
+            for kind, resource in self._list_resources(group, version):
+                verbs = get_list(resource, "verbs")
+                if resource.get("namespaced") and "list" in verbs and "delete" in verbs:
+                    kinds.setdefault(kind.qualified_resource, kind)
+
+        calls = [partial(add, "", "v1")]
+        for described in get_list(self._read("", "/apis"), "groups"):
+            group = get_string(described, "name")
+            self._documents[f"/apis/{group}"] = described
+            calls.append(partial(add, group, get_string(described, "preferredVersion", "version")))
+        run_concurrently(*calls)
+        return sorted(kinds.values())
+
+    def _list_resources(
+        self, group: str, version: str
+    ) -> Iterator[tuple[ObjectLocation, JsonObject]]:
+        """First those of this version, then those of the others, the preferred one first."""
+        if not re.fullmatch(f"({_NAME})?/({_NAME})?", f"{group}/{version}"):
             return
-        yield from self._list_version(group, version)
-        if group:
-            for other in get_list(self._read(f"/apis/{group}"), "versions"):
-                yield from self._list_version(group, get_string(other, "version"))
+        if not group:
+            yield from self._list_version(group, "v1")
+            return
+        if version:
+            yield from self._list_version(group, version)
+        for other in get_list(self._read(group, f"/apis/{group}"), "versions"):
+            yield from self._list_version(group, get_string(other, "version"))
 
-    def _list_version(self, group: str, version: str) -> Iterator[tuple[str, JsonObject]]:
-        path = f"/api/{version}"
-        if group:
-            path = f"/apis/{group}/{version}"
-        for resource in get_list(self._read(path), "resources"):
+    def _list_version(
+        self, group: str, version: str
+    ) -> Iterator[tuple[ObjectLocation, JsonObject]]:
+        root = ObjectLocation(group, version, "", "", "")
+        for resource in get_list(self._read(group, root.collection_path.rstrip("/")), "resources"):
             if "/" not in resource["name"]:
-                yield version, resource
+                yield root._replace(resource=resource["name"]), resource
 
-    def _read(self, path: str) -> JsonObject:
+    def _read(self, group: str, path: str) -> JsonObject:
         if path not in self._documents:
+            # `undo` may restore a CRD, whose group always has a dot. Other groups stay the same.
+            read = _read_document if "." in group else _read_document_once
             try:
-                self._documents[path] = get_object_or_empty(self._cluster, path)
-            except KubectlError:  # Reading the objects of this group reports the error.
-                self._documents[path] = {}
-        return self._documents[path]
+                self._documents[path] = read(self._cluster, path)
+            except KubectlError as error:
+                self._documents[path] = error
+        document = self._documents[path]
+        if isinstance(document, KubectlError):
+            raise document
+        return document
+
+
+def _read_document(cluster: KubectlClient, path: str) -> JsonObject:
+    try:
+        found: JsonObject = cluster.send_raw_request("get", path)
+    except KubectlError as error:
+        if not error.is_not_found:
+            raise
+        return {}
+    return found
+
+
+_read_document_once: Final = cache(_read_document)
 
 
 def _guess_plural(singular: str) -> str:

@@ -6,7 +6,8 @@ from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from countersign.api.names import LABEL_KEPT
-from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects, run_concurrently
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import (
     JsonObject,
@@ -15,16 +16,16 @@ from countersign.kube.document import (
     get_namespace,
     get_string,
     is_terminating,
-    parse_json,
 )
 
 _PAGE_SIZE: Final = 500
 _MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
-# kubectl sends one request per name, and only five per second. For more names than this, listing
-# and filtering is faster.
+# For more names than this, one list is faster than a request for each.
 _MAX_NAMED_GETS: Final = 10
 # The API server's 404 for a path that it does not serve. For a missing object, it names the object.
 _NOT_SERVED: Final = "the server could not find the requested resource"
+
+VOLUMES: Final = ObjectLocation("", "v1", "persistentvolumes", "", "")
 
 
 class LiveObjects(NamedTuple):
@@ -55,20 +56,23 @@ def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
 
 
 def list_all_pages(
-    cluster: KubectlClient, collection_path: str, selector: str = ""
+    cluster: KubectlClient, collection_path: str, selector: str = "", **parameters: str
 ) -> Iterator[JsonObject]:
-    """Yields nothing if the kind does not exist. Raises KubectlError."""
+    """Yields nothing if the kind does not exist. Raises KubectlError.
+
+    `parameters` are further ones of the query, such as `fieldSelector` or the `limit` of a page.
+    """
     try:
-        yield from _list_served_kind(cluster, collection_path, selector)
+        yield from _list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
     except KubectlError as error:
         if not error.is_not_found:
             raise
 
 
-def _list_served_kind(cluster: KubectlClient, path: str, selector: str) -> Iterator[JsonObject]:
+def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
     following = ""
     while True:
-        query = urlencode({"labelSelector": selector, "limit": _PAGE_SIZE, "continue": following})
+        query = urlencode({"limit": _PAGE_SIZE, **parameters, "continue": following})
         page = cluster.send_raw_request("get", f"{path}?{query}")
         head = {
             "apiVersion": get_string(page, "apiVersion"),
@@ -137,61 +141,61 @@ def _read_collection(
     try:
         if len(wanted) == 1:
             return [cluster.send_raw_request("get", min(wanted).api_path)]
-        return list(_list_served_kind(cluster, collection.collection_path, ""))
+        return list(_list_served_kind(cluster, collection.collection_path))
     except KubectlError as error:
         if not error.is_not_found:
             raise
-        if collection.group and _NOT_SERVED in error.answer:
+        if collection.group and error.status.message.startswith(_NOT_SERVED):
             _check_no_other_version_is_served(cluster, collection)
     return []
 
 
 def _check_no_other_version_is_served(cluster: KubectlClient, kind: ObjectLocation) -> None:
     """Raises KubectlError if the objects may still exist, in a version that the history lacks."""
-    for served in get_list(get_object_or_empty(cluster, f"/apis/{kind.group}"), "versions"):
-        version = get_string(served, "version")
-        resources = get_list(
-            get_object_or_empty(cluster, f"/apis/{kind.group}/{version}"), "resources"
+    served = ServedKinds(cluster).find(kind.group, kind.resource)
+    if served and served.version != kind.version:
+        raise KubectlError(
+            f"the history has it in the version {kind.version}, but the API server serves {served.version}. Apply what `changes` shows with kubectl"
         )
-        if version != kind.version and any(each["name"] == kind.resource for each in resources):
-            raise KubectlError(
-                f"the history has it in the version {kind.version}, but the API server serves {version}. Apply what `changes` shows with kubectl"
-            )
 
 
 def get_existing_objects(
     cluster: KubectlClient, resource: str, names: Iterable[str], namespace: str = ""
 ) -> Sequence[JsonObject]:
-    """Gets the named objects, and omits those that do not exist. Raises KubectlError."""
-    names = dict.fromkeys(names)
-    if not names:  # Without names, kubectl would list all objects
+    """Gets the named objects, and omits those that do not exist. Raises KubectlError.
+
+    `resource` is such as `configmaps`, `deployments.apps` or `Deployment.apps`.
+    """
+    names = dict.fromkeys(filter(None, names))
+    plural, _, group = resource.partition(".")
+    kind: ObjectLocation | None = ObjectLocation("", "v1", plural, namespace, "")
+    if names and (group or not plural.islower()):
+        kind = ServedKinds(cluster).find(group, plural, namespace)
+    if kind is None:
         return ()
-    place = [f"--namespace={namespace}"] if namespace else []
-    try:
-        if len(names) > _MAX_NAMED_GETS:
-            return [
-                each for each in list_objects(cluster, resource, *place) if get_name(each) in names
-            ]
-        answer = cluster.run_text(
-            "get", resource, *names, *place, "--ignore-not-found", "-o", "json"
-        )
-    except KubectlError as error:
-        if "the server doesn't have a resource type" in error.answer:
-            return ()
-        raise
-    found = parse_json(answer) if answer.strip() else {"items": []}
-    return get_list(found, "items") if "items" in found else [found]
+    if len(names) > _MAX_NAMED_GETS:
+        listed = list_all_pages(cluster, kind.collection_path)
+        return [document for document in listed if get_name(document) in names]
+    paths = [kind._replace(name=name).api_path for name in names]
+    found = run_concurrently(*(partial(get_object_or_empty, cluster, path) for path in paths))
+    return list(filter(None, found))
 
 
 def read_volumes(cluster: KubectlClient, names: Iterable[str]) -> Mapping[str, JsonObject]:
     """The PersistentVolumes that exist, by name. Raises KubectlError."""
-    found = get_existing_objects(cluster, "persistentvolumes", filter(None, names))
+    found = get_existing_objects(cluster, VOLUMES.resource, names)
     return {get_name(each): each for each in found}
 
 
 def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
     """The volumes that have the label, whichever reason retains them."""
-    return {
-        get_name(each): each
-        for each in list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}")
-    }
+    found = list_all_pages(cluster, VOLUMES.collection_path, LABEL_KEPT)
+    return {get_name(volume): volume for volume in found}
+
+
+def read_username(cluster: KubectlClient) -> str:
+    """The caller's, as the API server sees it. Raises KubectlError."""
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
+    path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
+    answer = cluster.send_raw_request("create", path, review)
+    return get_string(answer, "status", "userInfo", "username")

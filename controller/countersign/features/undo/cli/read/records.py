@@ -8,14 +8,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 
 from countersign.api.names import LABEL_KEPT
-from countersign.cli.kubectl import (
-    NOT_INSTALLED,
-    KubectlClient,
-    KubectlError,
-    list_objects,
-    run_concurrently,
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.remedies import NOT_INSTALLED
+from countersign.features.undo.cli.read.live import (
+    get_existing_objects,
+    get_object_or_empty,
+    list_all_pages,
+    read_volumes,
 )
-from countersign.features.undo.cli.read.live import get_existing_objects, read_volumes
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.features.undo.volumes.record import (
@@ -34,13 +34,14 @@ def list_deletion_records(cluster: KubectlClient) -> list[DeletionRecord]:
     """The records of retained deletions, newest first. Raises CountersignError."""
     # This binding names Countersign's namespace. Agents cannot change the binding, but they could
     # create a namespace with any name.
-    binding = get_existing_objects(cluster, "clusterrolebindings", ["countersign-operator"])
+    binding = get_object_or_empty(
+        cluster, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/countersign-operator"
+    )
     if not binding:
         raise CountersignError(NOT_INSTALLED)
-    own_namespace = get_string(get_list(binding[0], "subjects")[0], "namespace")
-    found = list_objects(
-        cluster, "configmaps", f"--namespace={own_namespace}", f"--selector={LABEL_KEPT}=true"
-    )
+    own_namespace = get_string(get_list(binding, "subjects")[0], "namespace")
+    path = f"/api/v1/namespaces/{own_namespace}/configmaps"
+    found = list_all_pages(cluster, path, f"{LABEL_KEPT}=true")
     return sorted(map(parse_deletion_record, found), key=lambda each: each.approved, reverse=True)
 
 

@@ -4,8 +4,9 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, list_if_allowed
-from countersign.cli.request_names import CHANGE_REQUESTS
+from countersign.api.names import API_ROOT
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.entry import UPDATE, HistoryEntry
 from countersign.presentation.request_view import RequestView, parse_change_request_view
@@ -19,8 +20,14 @@ A change request's status does not say when its change was made.
 
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
     """Empty for somebody who may not list them. Raises KubectlError."""
-    found = list_if_allowed(cluster, CHANGE_REQUESTS, "--field-selector=status.outcome=Executed")
-    return list(map(parse_change_request_view, found or ()))
+    path = f"{API_ROOT}/changerequests"
+    try:
+        found = list(list_all_pages(cluster, path, fieldSelector="status.outcome=Executed"))
+    except KubectlError as error:
+        if not error.is_forbidden:
+            raise
+        return []
+    return list(map(parse_change_request_view, found))
 
 
 def describe_who_approved_changes(

@@ -1,0 +1,65 @@
+"""The one adapter that reads kubectl's error text. Everything else gets a Status."""
+
+import re
+from typing import Final
+
+from countersign.api.names import GROUP
+from countersign.cli.status import (
+    CODES,
+    LOGIN_FAILED,
+    NOT_CONFIGURED,
+    UNKNOWN_KIND,
+    UNREACHABLE,
+    Status,
+    StatusCause,
+)
+
+_LOG_LINE: Final = re.compile(r"(?m)^([EIW]\d{4} [\d:.]+|\d{4}/\d\d/\d\d [\d:]+ http\w*:) .*\n")
+_SERVER_ERROR: Final = re.compile(r"(?ms)^Error from server(?: \((\w+)\))?:? ?(.*)")
+_INVALID: Final = re.compile(r'(?ms)^The (?:request|\S+ "[^"]*") is invalid(?:: ?(.*))?')
+_CAUSE: Final = re.compile(r"(?s)([^\s:]*): (.*)")
+_OTHER_ERRORS: Final = (
+    (LOGIN_FAILED, r"getting credentials"),
+    # Subcommands such as `create token` wrap the API server's error, which loses its reason.
+    ("Forbidden", r' is forbidden: User "[^"]*" cannot '),
+    ("Unauthorized", r"You must be logged in|Unauthorized$"),
+    (NOT_CONFIGURED, r"localhost:8080 was refused|(127\.0\.0\.1|\[::1\]):8080: connect: "),
+    (NOT_CONFIGURED, r"no configuration has been provided|Missing or incomplete configuration"),
+    (NOT_CONFIGURED, r"current-context must exist"),
+    (UNKNOWN_KIND, r"the server doesn't have a resource type"),
+    (UNKNOWN_KIND, rf"no matches for kind.*{re.escape(GROUP)}"),
+    (UNREACHABLE, r"Unable to connect to the server|connection to the server \S+ was refused"),
+    (UNREACHABLE, r"connection refused|connection reset by peer|broken pipe|: (unexpected )?EOF\b"),
+    (UNREACHABLE, r"http2: (client connection lost|server sent GOAWAY)|stream error: "),
+    (UNREACHABLE, r"i/o timeout|TLS handshake timeout|Client\.Timeout|context deadline exceeded"),
+)
+
+
+def drop_log_lines(stderr: str) -> str:
+    """Without the lines that kubectl logs before it reports the same error in plain words."""
+    return _LOG_LINE.sub("", stderr)
+
+
+def parse_error_text(stderr: str) -> Status:
+    """The Status of the first error that kubectl has printed.
+
+    The API server's own answer is looked for first, since a denial may quote any other error.
+    """
+    if found := _SERVER_ERROR.search(stderr):
+        reason = found[1] or ""
+        # Without a reason, the text does not tell a webhook's denial from an error of etcd.
+        return Status(CODES.get(reason, CODES["InternalError"]), reason, found[2])
+    if found := _INVALID.search(stderr):
+        return Status(CODES["Invalid"], "Invalid", found[0], _parse_causes(found[1] or ""))
+    for reason, pattern in _OTHER_ERRORS:
+        if re.search(pattern, stderr):
+            return Status(CODES.get(reason, 0), reason, stderr)
+    return Status(message=stderr)
+
+
+def _parse_causes(text: str) -> list[StatusCause]:
+    """One cause stands on the first line. Several are listed below it, each after a star."""
+    listed = [text]
+    if text.startswith("\n* "):
+        listed = text.split("\n* ")[1:]
+    return [StatusCause(*found.groups()) for cause in listed if (found := _CAUSE.fullmatch(cause))]
