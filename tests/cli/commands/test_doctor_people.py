@@ -17,7 +17,8 @@ from tests.cli.commands._team import (
 
 def check(cluster):
     kinds = ("protectedenvironments", "agentidentities", "namespaces", "serviceaccounts")
-    objects = ClusterObjects("countersign", *(list_objects(cluster, each) for each in kinds))
+    listed = [list_objects(cluster, each) for each in kinds]
+    objects = ClusterObjects("countersign", *listed, cluster, NOW)
     return list(check_people(cluster, objects, fetch_rbac(cluster), NOW))
 
 

@@ -221,7 +221,13 @@ def collect_findings(
     ours = [each for each in deployments or () if get_namespace(each) == own_namespace]
     agents = list(map(read_agent, identities))
     objects = ClusterObjects(
-        own_namespace, environments, identities, namespaces or (), service_accounts or ()
+        own_namespace,
+        environments,
+        identities,
+        namespaces or (),
+        service_accounts or (),
+        cluster,
+        now,
     )
     proof = check_deletion_is_denied(cluster, objects, avoid)
     operator = list(

@@ -63,6 +63,9 @@ class ClusterObjects:
     identities: Sequence[JsonObject]
     namespaces: Sequence[JsonObject]
     service_accounts: Sequence[JsonObject]
+    cluster: KubectlClient
+    """For what only one feature reads."""
+    now: datetime
 
 
 ClusterCheck = Callable[[ClusterObjects], Iterable[Finding]]

@@ -1,11 +1,13 @@
-"""Every way of selecting reports an eviction, also if no entry is left."""
+"""Every way of selecting reports an eviction, also if no entry is left. So does `doctor`."""
 
 import json
 
 import pytest
 
+from countersign.cli.commands.doctor_setup import ClusterObjects
+from countersign.features.undo.cli.doctor import check_undo
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import render_time_microseconds
+from countersign.kube.times import format_time, render_time_microseconds
 from tests.features.undo.cli._history import STORE, HistoryCluster, build
 from tests.features.undo.cli.test_always_recorded import PRUNE, create, delete, delete_namespace
 from tests.features.undo.cli.test_released_volumes import Cluster
@@ -86,3 +88,24 @@ def test_namespace_of_which_only_a_disk_is_left(monkeypatch, name, status):
     evict(cluster, "always", "shop/argo")
     assert (cluster.undo(name, yes=True), "evicted" in cluster.shown) == (status, bool(status))
     assert cluster.get_bound_pvcs() == {"data-0": volume}
+
+
+@pytest.mark.parametrize(
+    ("spec", "pool", "hours", "is_reported"),
+    [
+        ({"recordDeletions": "Always"}, "always", 100, True),
+        ({"recordDeletions": "Always"}, "always", 200, False),
+        ({"recordDeletions": "Always", "keepDeleted": "30d"}, "always", 200, True),
+        ({"recordDeletions": "Always", "keepDeleted": "1d"}, "always", 100, False),
+        ({"recordDeletions": "Always"}, "namespaces", 100, False),
+        ({}, "always", 100, False),
+    ],
+)
+def test_doctor_says_how_far_back_recorded_deletions_reach(cluster, spec, pool, hours, is_reported):
+    evict(cluster, pool, "shop/argo", NOW - hours * HOUR)
+    environments = [build("ProtectedEnvironment", "default", "", spec=spec)]
+    objects = ClusterObjects("countersign", environments, [], [], [], cluster, NOW)
+    reach = f"complete only after {format_time(NOW - hours * HOUR)} in namespace shop"
+    assert [reach in each.message for each in check_undo(objects)] == (
+        [True] if is_reported else []
+    )

@@ -1,15 +1,17 @@
 """The checks that `doctor` runs for `undo`.
 
-They report which agents can read the history's Secrets, whether the history is writable, and
-whether disks survive a deletion by a GitOps tool.
+They report which agents can read the history's Secrets, whether the history is writable, how far
+back it reaches, and whether disks survive a deletion by a GitOps tool.
 """
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
 
 from countersign.api.deployers import identify_gitops_tool
 from countersign.api.history import get_history_namespace
 from countersign.api.names import MANUAL
 from countersign.api.status_types import ReportedBypass
+from countersign.api.types import DEFAULT_KEEP_DELETED, RecordDeletions
 from countersign.api.views import read_agent, read_environment
 from countersign.cli.commands.doctor_setup import (
     MAX_NAMES_LISTED,
@@ -17,8 +19,14 @@ from countersign.cli.commands.doctor_setup import (
     Finding,
     FindingState,
 )
+from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.history_health import check_history_writable
-from countersign.kube.document import JsonObject, get_name
+from countersign.features.undo.cli.read.history import HistoryStore
+from countersign.features.undo.history.entry import ALWAYS
+from countersign.features.undo.history.eviction import parse_evictions
+from countersign.kube.document import JsonObject, get_name, get_string
+from countersign.kube.durations import parse_duration, render_duration
+from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
 
@@ -26,7 +34,45 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     store = get_history_namespace(objects.own_namespace)
     yield from check_agents_reading_secret_history(objects.identities, store)
     yield from check_history_writable(objects.environments, store)
+    yield from check_reach_of_recorded_deletions(objects)
     yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
+
+
+def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Finding]:
+    """Warns if evictions have removed deletions that `keepDeleted` still covers."""
+    period = _find_longest_recording(objects.environments)
+    if not period:
+        return
+    try:
+        evictions = parse_evictions(HistoryStore(objects.cluster).read_eviction_times())
+    except KubectlError:
+        return
+    complete_since: dict[str, datetime] = {}
+    for eviction in sorted(evictions, key=lambda eviction: eviction.newest, reverse=True):
+        if eviction.pool == ALWAYS and objects.now - eviction.newest < period:
+            complete_since.setdefault(eviction.namespace, eviction.newest)
+    if not complete_since:
+        return
+    places = [f"{format_time(time)} in namespace {name}" for name, time in complete_since.items()]
+    yield Finding(
+        FindingState.CHECK,
+        f"The history was full, and has evicted recorded deletions before their keepDeleted of up to {render_duration(period)}. They are complete only after {format_truncated_list(places, MAX_NAMES_LISTED)}.",
+        f"raise the Helm value history.sizeMiB if the objects are large, or stop recording the namespaces that delete most: {MANUAL}reference/change-history.md#deletions-that-are-always-recorded",
+    )
+
+
+def _find_longest_recording(environments: Sequence[JsonObject]) -> timedelta:
+    """The longest `keepDeleted` of the environments with `recordDeletions: Always`."""
+    longest = timedelta()
+    for environment in environments:
+        if get_string(environment, "spec", "recordDeletions") != RecordDeletions.ALWAYS.value:
+            continue
+        try:
+            period = parse_duration(get_string(environment, "spec", "keepDeleted"))
+        except ValueError:
+            period = DEFAULT_KEEP_DELETED
+        longest = max(longest, period)
+    return longest
 
 
 def recommend_retaining_volumes(
