@@ -11,6 +11,7 @@ from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._history import RBAC, STORE, HistoryCluster, build, build_binding
+from tests.features.undo.cli.test_cluster_of_today import ACCOUNT, register
 from tests.support.objects import NOW
 
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
@@ -45,6 +46,7 @@ def test_grant_is_skipped_without_consent_and_the_rest_is_restored(shop, grant, 
 
 @pytest.mark.parametrize(("answer", "status"), [("y", 0), ("n", 1)])
 def test_second_question_decides_only_about_the_privileged_objects(shop, answer, status):
+    register(shop, ACCOUNT)
     lost = shop.lose()
     forge_deletion(shop, build_binding())
     assert shop.undo(answers=["y", answer]) == status
@@ -71,6 +73,7 @@ def test_forged_update_cannot_add_a_subject(shop):
 
 
 def test_approved_deletion_vouches_only_for_what_the_operator_saw(shop):
+    register(shop, ACCOUNT)
     namespace = shop.read(build("Namespace", "shop", ""))
     real = shop.create(build_binding("real"))
     swapped = shop.create(build_binding("swapped"))

@@ -7,6 +7,7 @@ import pytest
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.history.entry import ObjectLocation
 
 RBAC = "rbac.authorization.k8s.io"
@@ -34,7 +35,7 @@ def describe_privileges(cluster, place, wanted, live=None):
     step = UndoStep(
         UndoAction.REVERT if live else UndoAction.RESTORE, place, (), wanted, live or {}
     )
-    return "".join(find_privileged_steps(cluster, [step], (), ["countersign"]).values())
+    return "".join(find_privileged_steps(LiveAccess(cluster), [step], (), ["countersign"]).values())
 
 
 @pytest.mark.parametrize(

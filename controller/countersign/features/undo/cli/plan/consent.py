@@ -1,27 +1,35 @@
 """Asks the user, and skips the steps that they decline. `--yes` answers only the first question."""
 
 import shlex
+from collections import defaultdict
+from collections.abc import Sequence
 from datetime import datetime
+from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
 from countersign.cli.confirmation import require_confirmation
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.grants import GrantChecker
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.cli.read.history import LABEL_RUN
 from countersign.features.undo.cli.read.live import read_live_objects
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.features.undo.history.entry import CREATE, ObjectLocation
-from countersign.kube.document import JsonObject, get_name, get_string, get_uid
+from countersign.kube.document import JsonObject, get_mapping, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_time
+from countersign.kube.times import parse_optional_time, parse_time
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.printable import sanitize_line
+
+_MAX_LISTED: Final = 5
 
 
 def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
@@ -29,7 +37,7 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
     if not context.options.yes:
         question = "Undo these changes?" if selection.subject is Subject.CHANGES else "Restore it?"
         require_confirmation(context.terminal, question, "--yes")
-    return _confirm_recreated_namespaces(context, _confirm_privileged_steps(context, plan))
+    return _confirm_namespaces(context, _confirm_privileged_steps(context, plan))
 
 
 def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
@@ -38,7 +46,10 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
         return plan
     writes = [each for each in plan.steps if each.writes]
     own_namespaces = context.history.own_namespaces
-    found = find_privileged_steps(context.cluster, writes, plan.records, own_namespaces)
+    access = LiveAccess(context.cluster)
+    grants = GrantChecker(context, access, writes)
+    found = find_privileged_steps(access, writes, plan.records, own_namespaces)
+    found |= grants.find_bindings_of_removed_agents()
     if not found:
         return plan
     listed = ", ".join(f"{place.display_name} ({why})" for place, why in found.items())
@@ -48,6 +59,8 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
         ),
         f"\nAn agent could have forged their history entries. Review each one first, beginning with: {_format_review_command(next(iter(found)))}",
     )
+    for warning in grants.describe_privileged_workloads():
+        context.terminal.print_line(style_yellow(warning))
     question = "Have you checked that their previous versions are legitimate, and do you want to write them?"
     try:
         require_confirmation(context.terminal, question, "--privileged")
@@ -66,36 +79,100 @@ def _format_review_command(place: ObjectLocation) -> str:
     return sanitize_line(f"{get_program_name()} changes {shlex.join(words)}")
 
 
-def _confirm_recreated_namespaces(context: Context, plan: Plan) -> Plan:
-    """A record's deletion is restored as a whole, or not at all."""
+def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
+    """Asks before objects go into another namespace than their own, which only has its name."""
     if context.options.into_existing or context.options.replace:
         return plan
     begun = {uid for each in context.records for uid in each.restoring_into}
     created = (each for each in context.history.listed_entries if each.operation == CREATE)
     begun |= {each.uid for each in created if context.history.get_entry_label(each, LABEL_RUN)}
-    declined = set()
+    by_namespace: defaultdict[str, list[UndoStep]] = defaultdict(list)
+    for step in plan.steps:
+        by_namespace[step.place.effective_namespace].append(step)
+    declined = {}
     for place, namespace in read_live_objects(context.cluster, plan.namespaces).items():
-        if not namespace or get_uid(namespace) in begun:
-            continue
-        older = {each.place for each in plan.steps if _is_from_earlier_namespace(each, namespace)}
-        if not older:
-            continue
-        context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
-        question = "Everyone with access to the new namespace will be able to read the restored data. Restore into it?"
-        try:
-            require_confirmation(context.terminal, question, "--into-existing")
-        except CountersignError:
-            if any(place.name in each.namespaces for each in plan.records):
-                raise
-            # Finishing the namespace would record it as one that `undo` has created.
-            finished = {each.place for each in plan.steps if each.action is UndoAction.FINISH}
-            declined |= older | (finished & {place})
-    why = Cause.NAMESPACE_RECREATED.of()
-    steps = [each.skip(why) if each.place in declined else each for each in plan.steps]
-    return plan._replace(steps=steps)
+        steps = by_namespace[place.name]
+        if namespace and get_uid(namespace) not in begun:
+            for step in _confirm_recreated_namespace(context, plan, steps, namespace):
+                declined[step.place] = step.skip(Cause.NAMESPACE_RECREATED.of())
+        else:
+            for step in _confirm_mixed_namespaces(context, plan, steps, begun):
+                declined[step.place] = step.skip(Cause.OTHER_NAMESPACE.of())
+    return plan._replace(steps=[declined.get(step.place, step) for step in plan.steps])
 
 
-def _is_from_earlier_namespace(step: UndoStep, namespace: JsonObject) -> bool:
+def _confirm_recreated_namespace(
+    context: Context, plan: Plan, steps: Sequence[UndoStep], namespace: JsonObject
+) -> list[UndoStep]:
+    """Returns the declined steps. A record's deletion is restored as a whole, or not at all."""
+    older = [step for step in steps if _is_from_other_namespace(step, namespace)]
+    if not older:
+        return []
+    context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
+    question = "Everyone with access to the new namespace will be able to read the restored data. Restore into it?"
+    try:
+        require_confirmation(context.terminal, question, "--into-existing")
+    except CountersignError:
+        if any(get_name(namespace) in record.namespaces for record in plan.records):
+            raise
+        # Finishing the namespace would record it as one that `undo` has created.
+        own = [step for step in steps if not step.place.namespace]
+        return older + [step for step in own if step.action is UndoAction.FINISH]
+    return []
+
+
+def _confirm_mixed_namespaces(
+    context: Context, plan: Plan, steps: Sequence[UndoStep], begun: set[str]
+) -> list[UndoStep]:
+    """Returns the declined steps. `begun` has the namespaces that `undo` has restored into."""
+    namespace = _identify_restored_namespace(steps)
+    uid = get_uid(namespace)
+    if not uid:
+        return []
+    accepted = {record.name for record in context.records if uid in record.restoring_into}
+    others = []
+    for step in steps:
+        if not _is_from_other_namespace(step, namespace):
+            continue
+        # A namespace that `undo` has restored continues its predecessor. But a retained PVC joins
+        # the plan by its name alone, and may be of any earlier one.
+        change = step.changes[-1]
+        is_continued = uid in begun and not change.is_from_operator
+        if not (is_continued or change.entry.name in accepted):
+            others.append(step)
+    if not others:
+        return []
+    names = format_truncated_list([step.place.display_name for step in others], _MAX_LISTED)
+    warning = f"Several namespaces have had the name {get_name(namespace)}. These objects are from another one than the rest, which may have been another team's: {names}."
+    context.terminal.print_line(style_yellow(warning))
+    question = "Everyone with access to the restored namespace will be able to read their data. Restore them into it?"
+    try:
+        require_confirmation(context.terminal, question, "--into-existing")
+    except CountersignError:
+        if any(
+            record.includes(step.changes[-1].entry) for record in plan.records for step in others
+        ):
+            raise
+        return others
+    return []
+
+
+def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
+    """The Namespace that the steps restore. Without one, that of their latest change."""
+    for step in steps:
+        if step.deletions and not step.place.namespace:
+            deleted = get_mapping(step.deletions[-1].body, "object")
+            if get_uid(deleted):
+                return deleted
+    entries = [change.entry for step in steps for change in (*step.deletions, *step.changes)]
+    known = [entry for entry in entries if entry.namespace_uid]
+    if not known:
+        return {}
+    latest = max(known, key=lambda entry: entry.at)
+    return {"metadata": {"name": latest.place.effective_namespace, "uid": latest.namespace_uid}}
+
+
+def _is_from_other_namespace(step: UndoStep, namespace: JsonObject) -> bool:
     """A PVC counts even if it is not written, since the operator frees its volume for its name."""
     is_coming = step.writes or step.action is UndoAction.DIFFERS or Cause.CLAIM_TAKEN in step.causes
     if not (is_coming and step.changes and step.place.namespace == get_name(namespace)):
@@ -103,7 +180,8 @@ def _is_from_earlier_namespace(step: UndoStep, namespace: JsonObject) -> bool:
     entry = step.changes[-1].entry
     if entry.namespace_uid:
         return entry.namespace_uid != get_uid(namespace)
-    return parse_time(get_string(namespace, "metadata", "creationTimestamp")) > entry.at
+    created = parse_optional_time(get_string(namespace, "metadata", "creationTimestamp"))
+    return created is not None and created > entry.at
 
 
 def _describe_new_namespace(namespace: JsonObject, now: datetime) -> str:

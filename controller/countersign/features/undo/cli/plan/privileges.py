@@ -5,23 +5,19 @@ person's permissions. So the check looks only at what would be written, and neve
 names.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from copy import deepcopy
-from functools import cached_property, partial
 from typing import Final
 
 from countersign.agent_rules.pods import CUSTOM_ACCOUNT, POD
 from countersign.agent_rules.rule import AgentRule, RuleContext, build_cel_variables_for_request
 from countersign.agent_rules.table import RULES
 from countersign.api.history import UNSEEN_GROUPS
-from countersign.api.names import API_VERSION, RBAC
-from countersign.cache.store import ClusterCache
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.api.names import RBAC
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request, UserInfo
-from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.fields import strip_metadata_and_status
@@ -31,27 +27,17 @@ from countersign.features.undo.history.inventory import (
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
-from countersign.kube.document import JsonObject, get_list, get_name, get_namespace
-from countersign.rbac import objects
+from countersign.kube.document import get_list
 from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
-    PrivilegedAccounts,
-    find_privileged_accounts_for_environments,
 )
 
 # A placeholder agent for the check, because a forged history entry may name any agent.
 _ANY_AGENT: Final = Agent("", ("",), (), "")
-_COLLECTION_PATHS: Final = {
-    "namespaces": "/api/v1/namespaces",
-    **{
-        each: f"/apis/{API_VERSION}/{each}" for each in ("agentidentities", "protectedenvironments")
-    },
-    **{each: objects.build_rbac_path(each) for each in objects.COLLECTIONS},
-}
 
 
 def find_privileged_steps(
-    cluster: KubectlClient,
+    access: LiveAccess,
     steps: Sequence[UndoStep],
     deletions: Sequence[DeletionRecord],
     own_namespaces: Collection[str],
@@ -61,7 +47,6 @@ def find_privileged_steps(
     An object needs no check if the operator has seen its contents: it is then in a deletion record,
     or in that record's inventory.
     """
-    checker = _AgentRuleChecker(cluster)
     inventory = [each for record in deletions for each in parse_inventory(record.inventory)]
     found = {}
     for step in steps:
@@ -70,7 +55,7 @@ def find_privileged_steps(
         try:
             if is_object_listed_in_inventory(inventory, step.place, step.wanted):
                 continue
-            why = _explain_privilege(checker, step, own_namespaces)
+            why = _explain_privilege(access, step, own_namespaces)
         except MALFORMED_DATA_ERRORS:
             why = "its contents cannot be checked"
         if why:
@@ -78,9 +63,7 @@ def find_privileged_steps(
     return found
 
 
-def _explain_privilege(
-    checker: "_AgentRuleChecker", step: UndoStep, own_namespaces: Collection[str]
-) -> str:
+def _explain_privilege(access: LiveAccess, step: UndoStep, own_namespaces: Collection[str]) -> str:
     place = step.place
     if (
         place.effective_namespace in (KUBE_SYSTEM, *own_namespaces)
@@ -94,7 +77,7 @@ def _explain_privilege(
     # grant only what it holds, and an administrator anything.
     if place.resource.endswith(("roles", "rolebindings")) and _adds_grant(step):
         return "it grants permissions"
-    return checker.find_agent_rule_violation(_build_admission_request(step))
+    return _find_agent_rule_violation(access, _build_admission_request(step))
 
 
 def _adds_grant(step: UndoStep) -> bool:
@@ -139,83 +122,30 @@ def _build_admission_request(step: UndoStep) -> Request:
     return request
 
 
-class _AgentRuleChecker:
-    """Evaluates the agent rules on the client.
+def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
+    """Evaluates the agent rules on the client."""
+    for row in RULES:
+        if row.only_unrecorded_secrets or not row.matches_request(request):
+            continue
+        if row.account is CUSTOM_ACCOUNT:
+            # A forged object may name a harmless ServiceAccount in a field that the API server
+            # drops.
+            return "its ServiceAccount cannot be checked"
+        if row.evaluator and not access.is_readable:
+            return "you may not list roles, so its permissions are unknown"
+        if row.evaluator is None or row.evaluate_request(_build_rule_context(access, row, request)):
+            return f"it matches the agent rule {row.name}"
+    return ""
 
-    It reads RBAC, the namespaces and our custom resources once, and only if a rule needs them.
-    """
 
-    def __init__(self, cluster: KubectlClient) -> None:
-        self._cluster = cluster
-
-    def find_agent_rule_violation(self, request: Request) -> str:
-        for row in RULES:
-            if row.only_unrecorded_secrets or not row.matches_request(request):
-                continue
-            if row.account is CUSTOM_ACCOUNT:
-                # A forged object may name a harmless ServiceAccount in a field that the API server
-                # drops.
-                return "its ServiceAccount cannot be checked"
-            if row.evaluator and self._objects_by_resource is None:
-                return "you may not list roles, so its permissions are unknown"
-            if row.evaluator is None or row.evaluate_request(
-                self._build_rule_context(row, request)
-            ):
-                return f"it matches the agent rule {row.name}"
-        return ""
-
-    def _build_rule_context(self, rule: AgentRule, request: Request) -> RuleContext:
-        read = None
-        if rule.reads:
-            target = rule.reads(request)
-            read = self._get_objects(target.resource).get((target.namespace, target.name))
-        account = (
-            rule.account.evaluate(build_cel_variables_for_request(request, read))
-            if rule.account
-            else ""
-        )
-        return RuleContext(
-            request, _ANY_AGENT, self._snapshot, self._account_privileges, read, account
-        )
-
-    def _get_objects(self, plural: str) -> Mapping[tuple[str, str], JsonObject]:
-        return (self._objects_by_resource or {})[plural]
-
-    @cached_property
-    def _objects_by_resource(self) -> Mapping[str, Mapping[tuple[str, str], JsonObject]] | None:
-        def list_collection(path: str) -> Mapping[tuple[str, str], JsonObject]:
-            return {
-                (get_namespace(each), get_name(each)): each
-                for each in list_all_pages(self._cluster, path)
-            }
-
-        try:
-            found = run_concurrently(
-                *(partial(list_collection, path) for path in _COLLECTION_PATHS.values())
-            )
-        except KubectlError as error:
-            if not error.is_forbidden:
-                raise
-            return None
-        return dict(zip(_COLLECTION_PATHS, found, strict=True))
-
-    @cached_property
-    def _snapshot(self) -> Snapshot:
-        store = ClusterCache("")
-        for plural in ("protectedenvironments", "agentidentities", "namespaces"):
-            for each in self._get_objects(plural).values():
-                store.apply_watch_event(plural, "ADDED", each)
-        return store.snapshot()
-
-    @cached_property
-    def _account_privileges(self) -> PrivilegedAccounts:
-        roles, bindings = (
-            [each for plural in plurals for each in self._get_objects(plural).values()]
-            for plurals in (objects.ROLES, objects.BINDINGS)
-        )
-        return find_privileged_accounts_for_environments(
-            dict(map(objects.parse_role, roles)),
-            map(objects.parse_binding, bindings),
-            self._snapshot.identities.values(),
-            self._snapshot.environments.values(),
-        )
+def _build_rule_context(access: LiveAccess, rule: AgentRule, request: Request) -> RuleContext:
+    read = None
+    if rule.reads:
+        target = rule.reads(request)
+        read = access.get_objects(target.resource).get((target.namespace, target.name))
+    account = ""
+    if rule.account:
+        account = rule.account.evaluate(build_cel_variables_for_request(request, read))
+    return RuleContext(
+        request, _ANY_AGENT, access.snapshot, access.privileged_accounts, read, account
+    )

@@ -1,0 +1,89 @@
+"""Reads who is an agent today, and who may do what. Everything here raises KubectlError."""
+
+from collections.abc import Mapping
+from functools import cached_property, partial
+from typing import Final
+
+from countersign.api.names import API_VERSION
+from countersign.cache.store import ClusterCache
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import JsonObject, get_name, get_namespace
+from countersign.rbac import objects
+from countersign.rbac.privileged_accounts import (
+    PrivilegedAccounts,
+    find_privileged_accounts_for_environments,
+)
+
+_COLLECTION_PATHS: Final = {
+    "namespaces": "/api/v1/namespaces",
+    **{
+        each: f"/apis/{API_VERSION}/{each}" for each in ("agentidentities", "protectedenvironments")
+    },
+    **{each: objects.build_rbac_path(each) for each in objects.COLLECTIONS},
+}
+_Collection = Mapping[tuple[str, str], JsonObject]
+
+
+class LiveAccess:
+    """Reads RBAC, the namespaces and our custom resources once, and only when they are needed."""
+
+    def __init__(self, cluster: KubectlClient) -> None:
+        self._cluster = cluster
+
+    @property
+    def is_readable(self) -> bool:
+        """If the user may not list them all, they all count as empty."""
+        return bool(self._collections)
+
+    def get_objects(self, plural: str) -> _Collection:
+        """By namespace and name."""
+        if not self.is_readable:
+            return {}
+        return self._collections[plural]
+
+    @cached_property
+    def snapshot(self) -> Snapshot:
+        store = ClusterCache("")
+        for plural in ("protectedenvironments", "agentidentities", "namespaces"):
+            for document in self.get_objects(plural).values():
+                store.apply_watch_event(plural, "ADDED", document)
+        return store.snapshot()
+
+    @cached_property
+    def privileged_accounts(self) -> PrivilegedAccounts:
+        return self.find_privileged_accounts_after({})
+
+    def find_privileged_accounts_after(
+        self, writes: Mapping[ObjectLocation, JsonObject]
+    ) -> PrivilegedAccounts:
+        """`writes` are roles and bindings that are added, or replace the live ones."""
+        found = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
+        for place, document in writes.items():
+            found[place.resource][place.namespace, place.name] = document
+        roles = [role for plural in objects.ROLES for role in found[plural].values()]
+        bindings = [binding for plural in objects.BINDINGS for binding in found[plural].values()]
+        return find_privileged_accounts_for_environments(
+            dict(map(objects.parse_role, roles)),
+            map(objects.parse_binding, bindings),
+            self.snapshot.identities.values(),
+            self.snapshot.environments.values(),
+        )
+
+    @cached_property
+    def _collections(self) -> Mapping[str, _Collection]:
+        def list_collection(path: str) -> _Collection:
+            listed = list_all_pages(self._cluster, path)
+            return {(get_namespace(document), get_name(document)): document for document in listed}
+
+        try:
+            found = run_concurrently(
+                *(partial(list_collection, path) for path in _COLLECTION_PATHS.values())
+            )
+        except KubectlError as error:
+            if not error.is_forbidden:
+                raise
+            return {}
+        return dict(zip(_COLLECTION_PATHS, found, strict=True))
