@@ -13,7 +13,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -42,7 +42,7 @@ from countersign.decision.quorum import RequestState, evaluate_change_request
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import JsonObject, get_name, get_uid
+from countersign.kube.document import Json, JsonObject, get_name, get_uid
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.operator.change_request.history_condition import (
     build_history_writable_conditions,
@@ -64,6 +64,7 @@ from countersign.operator.change_request.status import (
 )
 from countersign.operator.change_request.vote_log import VoteLog
 from countersign.operator.events import ApiEventRecorder
+from countersign.operator.reports import Condition
 from countersign.operator.status import StatusWriter
 
 _log = logging.getLogger(__name__)
@@ -113,6 +114,21 @@ class _Requeue:
     """Everything that the request's state depends on."""
     until: datetime
     """While `inputs` stay the same, the request's state cannot change before this time."""
+
+
+@dataclass(slots=True)
+class _StatusDraft:
+    """The next status of a request, which the steps of `_reconcile_request` fill in."""
+
+    request: ChangeRequest
+    state: RequestState
+    before: JsonObject
+    """The stored status."""
+    outcome: RequestOutcome
+    fields: Json = field(default_factory=dict)
+    conditions: Sequence[Condition] = ()
+    is_history_writable: bool | None = None
+    """None if the request does not need the history."""
 
 
 class ChangeRequestReconciler:
@@ -282,93 +298,150 @@ class ChangeRequestReconciler:
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
     ) -> datetime:
         """Reconcile one change request. Return when to reconcile it again if nothing changes."""
-        before = self._statuses.get_cached_status(
-            "changerequests", request.meta.name, request.meta.uid
-        )
-        progress = read_change_request_progress(before)
-        outcome = progress.outcome
-        may_wait_again = now < request.expires_at and any(
-            each.reason == NOT_NEEDED for each in read_conditions(before).values()
-        )
-        if outcome in _FINAL_OUTCOMES and not may_wait_again:
-            return (
-                await self._delete_request_if_due(request, snapshot, now) or now + _RESYNC_INTERVAL
-            )
-        why_not = self._explain_if_approval_not_needed(request, snapshot, now)
-        if may_wait_again and why_not:
+        meta = request.meta
+        before = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
+        old_outcome = read_change_request_progress(before).outcome
+        may_reopen = _may_wait_again(request, before, now)
+        if old_outcome in _FINAL_OUTCOMES and not may_reopen:
+            cleanup_at = await self._delete_request_if_due(request, snapshot, now)
+            return cleanup_at or now + _RESYNC_INTERVAL
+        why_not_needed = self._explain_if_approval_not_needed(request, snapshot, now)
+        if may_reopen and why_not_needed:
             return min(request.expires_at, now + _RESYNC_INTERVAL)
-        state = evaluate_change_request(
-            request,
-            snapshot,
-            now,
-            environments=find_current_environments(request, snapshot),
-        )
+
+        environments = find_current_environments(request, snapshot)
+        state = evaluate_change_request(request, snapshot, now, environments=environments)
         seen = await self._check_if_change_was_executed(request, state, snapshot, now)
-        end = determine_change_request_outcome(
-            state, seen, request, list_approvers(request, state, snapshot), why_not
-        )
-        self._vote_log.record_new_votes(snapshot.approvals.get(request.meta.name, ()), state.tally)
-        for report in build_approval_status_updates(request, state, snapshot):
-            await self._statuses.write_status(report)
-        impact = (
-            copy_deletion_impact_fields(before)
-            if progress.has_losses
-            else await self._compute_impact_status_fields(request, snapshot, now)
-        )
-        counted = read_change_request_progress(impact)
-        needs_store = (
-            counted.has_retention
-            and end.outcome not in _FINAL_OUTCOMES
-            and self._retention.should_history_record_deletion(request, snapshot)
-        )
-        fault = await self._retention.get_history_write_error() if needs_store else ""
-        conditions = build_history_writable_conditions(before, fault) if needs_store else ()
-        if needs_store:
-            self._reported_writable[request.meta.name] = not fault
-        else:
-            self._reported_writable.pop(request.meta.name, None)
-        if request.operation == "DELETE" and end.outcome is not Outcome.PENDING:
-            end, impact = await self._retain_data_before_marking_approved(
-                request,
-                state,
-                end,
-                impact,
-                snapshot,
-                was_approved=outcome == Outcome.APPROVED,
-                is_promised=were_reviewers_told_undo_is_possible(conditions),
-            )
-        if needs_store:
-            retention = self._retention.adjust_retention_for_history_health(
-                request,
-                snapshot,
-                read_retention_from_status(impact),
-                is_history_writable=not fault,
-            )
-            impact = {**impact, **build_retention_status_fields(retention)}
-        if end is _PREPARING:
+        approvers = list_approvers(request, state, snapshot)
+        outcome = determine_change_request_outcome(state, seen, request, approvers, why_not_needed)
+        draft = _StatusDraft(request, state, before, outcome)
+
+        await self._report_votes(draft, snapshot)
+        await self._add_impact(draft, snapshot, now)
+        await self._check_history(draft, snapshot)
+        await self._retain_data(draft, snapshot, approvers)
+        self._limit_promise_to_history(draft, snapshot)
+        if draft.outcome is _PREPARING:
             return now + _POLL_INTERVAL_APPROVED / 4
-        if not progress.has_review and counted.has_losses and end.outcome not in _FINAL_OUTCOMES:
-            impact = {
-                **impact,
-                "review": await self._impact.build_review_status(request, snapshot, now),
-            }
-        report = build_change_request_status_update(request, state, end, impact)
-        report = replace(report, conditions=(*report.conditions, *conditions))
-        if await self._statuses.write_status(report) and outcome != end.outcome:
-            await self._event_recorder.record_event(build_outcome_event(request, end))
-        watched = (
-            request.operation == "DELETE"
-            and request.target.kind == NAMESPACES
-            and now - (request.meta.created or now) > _POLL_INTERVAL
+        await self._add_review(draft, snapshot, now)
+        await self._write_status(draft)
+        return _compute_next_check(request, state, now)
+
+    async def _report_votes(self, draft: _StatusDraft, snapshot: Snapshot) -> None:
+        approvals = snapshot.approvals.get(draft.request.meta.name, ())
+        self._vote_log.record_new_votes(approvals, draft.state.tally)
+        for report in build_approval_status_updates(draft.request, draft.state, snapshot):
+            await self._statuses.write_status(report)
+
+    async def _add_impact(self, draft: _StatusDraft, snapshot: Snapshot, now: datetime) -> None:
+        """Adds the fields that `copy_deletion_impact_fields` names, which are computed only once.
+
+        It adds none if the cluster cannot be read now, so that a later pass tries again.
+        """
+        request = draft.request
+        if read_change_request_progress(draft.before).has_losses:
+            draft.fields.update(copy_deletion_impact_fields(draft.before))
+            return
+        if request.operation != "DELETE":
+            draft.fields.update(impact={}, losses=[])
+            return
+        if now < self._impact_retry_at.get(request.meta.name, now):
+            return
+        try:
+            impact = await self._impact.count_contained_objects(request.target)
+            losses = await self._impact.describe_permanent_data_losses(request.target)
+            retention = await self._retention.plan_data_retention(request, snapshot, losses)
+        except CountersignError as error:
+            self._impact_retry_at[request.meta.name] = now + _POLL_INTERVAL
+            name = request.target.name
+            _log.warning("counting what the deletion of %s would destroy failed: %s", name, error)
+            return
+        draft.fields["impact"] = dict(impact)
+        draft.fields.update(build_loss_status_fields(losses))
+        draft.fields.update(build_retention_status_fields(retention))
+
+    async def _check_history(self, draft: _StatusDraft, snapshot: Snapshot) -> None:
+        """If the history should record the deletion, finds out whether it can be written."""
+        name = draft.request.meta.name
+        if not (
+            read_change_request_progress(draft.fields).has_retention
+            and draft.outcome.outcome not in _FINAL_OUTCOMES
+            and self._retention.should_history_record_deletion(draft.request, snapshot)
+        ):
+            self._reported_writable.pop(name, None)
+            return
+        error = await self._retention.get_history_write_error()
+        draft.conditions = build_history_writable_conditions(draft.before, error)
+        draft.is_history_writable = not error
+        self._reported_writable[name] = not error
+
+    async def _retain_data(
+        self, draft: _StatusDraft, snapshot: Snapshot, approvers: tuple[str, ...]
+    ) -> None:
+        """Retain the data before the deletion counts as approved.
+
+        Until then, the webhook denies the deletion.
+        """
+        request = draft.request
+        outcome = draft.outcome.outcome
+        if request.operation != "DELETE" or outcome is Outcome.PENDING:
+            return
+        was_approved = read_change_request_progress(draft.before).outcome == Outcome.APPROVED
+        retention = read_retention_from_status(draft.fields)
+        usable_until = draft.state.tally.usable_until
+        if outcome is Outcome.APPROVED and usable_until is not None:
+            is_promised = were_reviewers_told_undo_is_possible(draft.conditions)
+            try:
+                retention = await self._retention.retain_data_of_approved_deletion(
+                    request, approvers, usable_until, snapshot, retention, is_promised=is_promised
+                )
+                if not (was_approved or self._retention.is_ready_for_deletion(request, snapshot)):
+                    draft.outcome = _PREPARING
+            except CountersignError as error:
+                _log.warning("keeping the data of %s failed: %s", request.target.name, error)
+                if not was_approved:
+                    names = join_names_with_and(approvers)
+                    message = sentences.render_retention_failure(names, str(error))
+                    draft.outcome = RequestOutcome(
+                        Outcome.PENDING, message, cause=Cause.RETENTION_FAILED
+                    )
+        elif self._retention.is_data_retained(request):
+            # Leave `status.kept` (what can be restored) as it is. If the deletion never happened,
+            # it is cleared when the retention ends.
+            pass
+        elif outcome in (Outcome.REJECTED, Outcome.EXPIRED):
+            retention = Retention()  # the deletion never happened
+        elif not was_approved:  # the deletion happened before the operator could retain any volume
+            covers_all_objects = retention.covers_all_objects and not retention.objects
+            retention = Retention(lost=retention.lost, covers_all_objects=covers_all_objects)
+        if retention != Retention() or read_change_request_progress(draft.fields).has_retention:
+            draft.fields.update(build_retention_status_fields(retention))
+
+    def _limit_promise_to_history(self, draft: _StatusDraft, snapshot: Snapshot) -> None:
+        if draft.is_history_writable is None:
+            return
+        promised = read_retention_from_status(draft.fields)
+        retention = self._retention.adjust_retention_for_history_health(
+            draft.request, snapshot, promised, is_history_writable=draft.is_history_writable
         )
-        recheck_interval = (
-            _POLL_INTERVAL_APPROVED
-            if state.tally.quorum_at is not None
-            else _RESYNC_INTERVAL
-            if watched
-            else _POLL_INTERVAL
+        draft.fields.update(build_retention_status_fields(retention))
+
+    async def _add_review(self, draft: _StatusDraft, snapshot: Snapshot, now: datetime) -> None:
+        has_review = read_change_request_progress(draft.before).has_review
+        has_losses = read_change_request_progress(draft.fields).has_losses
+        if has_losses and not has_review and draft.outcome.outcome not in _FINAL_OUTCOMES:
+            review = await self._impact.build_review_status(draft.request, snapshot, now)
+            draft.fields["review"] = review
+
+    async def _write_status(self, draft: _StatusDraft) -> None:
+        request = draft.request
+        report = build_change_request_status_update(
+            request, draft.state, draft.outcome, draft.fields
         )
-        return min(state.tally.usable_until or request.expires_at, now + recheck_interval)
+        report = replace(report, conditions=(*report.conditions, *draft.conditions))
+        is_new_outcome = read_change_request_progress(draft.before).outcome != draft.outcome.outcome
+        if await self._statuses.write_status(report) and is_new_outcome:
+            await self._event_recorder.record_event(build_outcome_event(request, draft.outcome))
 
     def _explain_if_approval_not_needed(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
@@ -384,90 +457,6 @@ class ChangeRequestReconciler:
         ):
             return f"{request.target.name} has changed since the request, so running the command again creates a new change request"
         return explain_why_approval_is_no_longer_needed(request, snapshot)
-
-    async def _retain_data_before_marking_approved(
-        self,
-        request: ChangeRequest,
-        state: RequestState,
-        request_outcome: RequestOutcome,
-        impact: JsonObject,
-        snapshot: Snapshot,
-        *,
-        was_approved: bool,
-        is_promised: bool,
-    ) -> tuple[RequestOutcome, JsonObject]:
-        """Retain the data before the deletion counts as approved.
-
-        Until then, the webhook denies the deletion.
-        """
-        retention, usable_until = (
-            read_retention_from_status(impact),
-            state.tally.usable_until,
-        )
-        if request_outcome.outcome is Outcome.APPROVED and usable_until is not None:
-            signed = list_approvers(request, state, snapshot)
-            try:
-                retention = await self._retention.retain_data_of_approved_deletion(
-                    request, signed, usable_until, snapshot, retention, is_promised=is_promised
-                )
-                if not was_approved and not self._retention.is_ready_for_deletion(
-                    request, snapshot
-                ):
-                    request_outcome = _PREPARING
-            except CountersignError as error:
-                _log.warning("keeping the data of %s failed: %s", request.target.name, error)
-                if not was_approved:
-                    request_outcome = RequestOutcome(
-                        Outcome.PENDING,
-                        sentences.render_retention_failure(join_names_with_and(signed), str(error)),
-                        cause=Cause.RETENTION_FAILED,
-                    )
-        elif self._retention.is_data_retained(request):
-            # Leave `status.kept` (what can be restored) as it is. If the deletion never happened,
-            # it is cleared when the retention ends.
-            pass
-        elif request_outcome.outcome in (Outcome.REJECTED, Outcome.EXPIRED):
-            retention = Retention()  # the deletion never happened
-        elif not was_approved:  # the deletion happened before the operator could retain any volume
-            retention = Retention(
-                lost=retention.lost,
-                covers_all_objects=retention.covers_all_objects and not retention.objects,
-            )
-        is_written = retention != Retention() or read_change_request_progress(impact).has_retention
-        return request_outcome, {
-            **impact,
-            **(build_retention_status_fields(retention) if is_written else {}),
-        }
-
-    async def _compute_impact_status_fields(
-        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
-    ) -> JsonObject:
-        """Computes the fields of the status that `copy_deletion_impact_fields` names.
-
-        They are computed once for each request. Returns no fields if the cluster cannot be read
-        now, so that a later pass tries again.
-        """
-        if request.operation != "DELETE":
-            return {"impact": {}, "losses": []}
-        if now < self._impact_retry_at.get(request.meta.name, now):
-            return {}
-        try:
-            impact = await self._impact.count_contained_objects(request.target)
-            losses = await self._impact.describe_permanent_data_losses(request.target)
-            retention = await self._retention.plan_data_retention(request, snapshot, losses)
-        except CountersignError as error:
-            self._impact_retry_at[request.meta.name] = now + _POLL_INTERVAL
-            _log.warning(
-                "counting what the deletion of %s would destroy failed: %s",
-                request.target.name,
-                error,
-            )
-            return {}
-        return {
-            "impact": dict(impact),
-            **build_loss_status_fields(losses),
-            **build_retention_status_fields(retention),
-        }
 
     async def _check_if_change_was_executed(
         self,
@@ -554,6 +543,22 @@ class ChangeRequestReconciler:
             await self._api.delete(f"{API_ROOT}/{plural}/{name}", uid=uid)
         except NotFoundError:
             return
+
+
+def _may_wait_again(request: ChangeRequest, status: JsonObject, now: datetime) -> bool:
+    """A request that ended because it needed no approval reopens if it needs one again."""
+    reasons = [condition.reason for condition in read_conditions(status).values()]
+    return now < request.expires_at and NOT_NEEDED in reasons
+
+
+def _compute_next_check(request: ChangeRequest, state: RequestState, now: datetime) -> datetime:
+    deletes_namespace = request.operation == "DELETE" and request.target.kind == NAMESPACES
+    interval = _POLL_INTERVAL
+    if state.tally.quorum_at is not None:
+        interval = _POLL_INTERVAL_APPROVED
+    elif deletes_namespace and now - (request.meta.created or now) > _POLL_INTERVAL:
+        interval = _RESYNC_INTERVAL  # A watch reports the changes of namespaces.
+    return min(state.tally.usable_until or request.expires_at, now + interval)
 
 
 def _collect_inputs_of_request_state(
