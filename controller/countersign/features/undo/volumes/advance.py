@@ -7,7 +7,7 @@ The reclaim policy Retain does the rest, so neither the webhook nor the operator
 PVC is deleted.
 
 An approval or own work may retain the same volume. Their records then list it, but the annotation
-stays this one. The volume gets its policy back once its deadline has passed and no record lists it.
+stays this one. reclaim.py says when the volume gets its policy back.
 
 Each write to a volume has its resourceVersion as a precondition. If Kubernetes binds or releases
 the volume meanwhile, the write fails, and the next pass plans again.
@@ -15,13 +15,13 @@ the volume meanwhile, the write fails, and the next pass plans again.
 
 import logging
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import datetime, timedelta
 from functools import cache, partial
 from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import AdvanceRetention
-from countersign.api.retained_volumes import RETAIN, Volume
+from countersign.api.retained_volumes import Volume
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.volumes.advance_plan import (
@@ -33,7 +33,7 @@ from countersign.features.undo.volumes.advance_plan import (
 )
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.copy_cache import CopyCache
-from countersign.features.undo.volumes.record import DeletionRecord
+from countersign.features.undo.volumes.reclaim import ReclaimReason, plan_reclaim, reclaim
 from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.resets import ResetTracker
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
@@ -48,7 +48,7 @@ _MAX_WRITES_PER_PASS: Final = 200
 
 class _Write(NamedTuple):
     volume: Volume
-    run: Callable[[], Awaitable[None]]
+    run: Callable[[], Awaitable[object]]
 
 
 class AdvanceRetentionReconciler:
@@ -90,7 +90,6 @@ class AdvanceRetentionReconciler:
         Each of these volumes comes with the environments that ask to retain it.
         """
         find_environments = cache(partial(_find_covering_environments, snapshot, retaining))
-        records = _group_records_by_volume(self._store.records)
         urgent = []
         others = []
         unretained = []
@@ -99,9 +98,8 @@ class AdvanceRetentionReconciler:
                 find_environments(volume.namespace), volume
             )
             period = max((each.keep_deleted for each in environments), default=timedelta())
-            listing = records.get(volume.name, ())
             if not volume.has_bound_pvc:
-                others.append(self._plan_unbound(volume, period, listing, snapshot, now))
+                others.append(self._plan_unbound(volume, period, snapshot, now))
                 continue
             namespace = self._copies.get_namespace(volume.namespace)
             claim = self._copies.get_existing(volume.namespaced_pvc_name, volume.claim_uid)
@@ -109,7 +107,7 @@ class AdvanceRetentionReconciler:
             if wanted is None:
                 continue
             if wanted.ended or volume.is_retained_in_advance:
-                others.append(self._plan_update(volume, wanted, listing, now))
+                others.append(self._plan_update(volume, wanted, now))
                 continue
             unretained.append((volume, environments))
             if not self._resets.is_paused_after_resets(volume, now):
@@ -123,18 +121,14 @@ class AdvanceRetentionReconciler:
         return writes, unretained
 
     def _plan_update(
-        self,
-        volume: Volume,
-        wanted: AdvanceRetention,
-        records: Sequence[DeletionRecord],
-        now: datetime,
+        self, volume: Volume, wanted: AdvanceRetention, now: datetime
     ) -> _Write | None:
         """Plans the write for a bound volume that is retained, or whose retention is ending.
 
         Its retention is ending when no environment asks to retain it any more.
         """
-        if volume.policy != RETAIN or (_is_due(wanted, now) and not records):
-            return _Write(volume, partial(self._store.end_advance_retention, volume))
+        if wanted.ended and (end := self._plan_end(volume, now)):
+            return end
         if wanted == volume.advance:
             return None
         if not differ_only_in_copies(wanted, volume.advance):
@@ -144,34 +138,34 @@ class AdvanceRetentionReconciler:
         return None
 
     def _plan_unbound(
-        self,
-        volume: Volume,
-        period: timedelta,
-        records: Sequence[DeletionRecord],
-        snapshot: Snapshot,
-        now: datetime,
+        self, volume: Volume, period: timedelta, snapshot: Snapshot, now: datetime
     ) -> _Write | None:
         """The write for a volume that is released, or that `undo` has made available."""
         if volume.advance is None:
             return None
-        end = _Write(volume, partial(self._store.end_advance_retention, volume))
-        if volume.policy != RETAIN:
-            return end  # Somebody has chosen to delete the disk, and its driver has begun.
+        if end := self._plan_end(volume, now):
+            return end
+        records = self._store.list_records_of(volume)
         wanted = plan_released_volume(volume, volume.advance, period, now)
         if wanted != volume.advance:
             namespace = self._copies.get_last_seen(f"/{wanted.namespace}", wanted.namespace_uid)
             claim = self._copies.get_last_seen(volume.namespaced_pvc_name, wanted.uid)
             wanted = with_copies(wanted, namespace, claim)
             return _Write(volume, partial(self._recorder.note_release, volume, wanted, records))
-        if _is_due(wanted, now):
-            if records:
-                return None
-            return end
-        if self._recorder.needs_record(wanted, records):
+        if (
+            wanted.deadline
+            and now <= wanted.deadline
+            and self._recorder.needs_record(wanted, records)
+        ):
             return _Write(
                 volume, partial(self._recorder.write_record, volume, wanted, records, snapshot)
             )
         return None
+
+    def _plan_end(self, volume: Volume, now: datetime) -> _Write | None:
+        if plan_reclaim(self._store, volume, ReclaimReason.DEADLINE, now) is None:
+            return None
+        return _Write(volume, partial(reclaim, self._store, volume, ReclaimReason.DEADLINE, now))
 
     async def _retain(self, volume: Volume, retention: AdvanceRetention, now: datetime) -> None:
         await self._store.retain_in_advance(volume, retention)
@@ -213,20 +207,3 @@ def _find_covering_environments(
     if namespace is None:
         return ()
     return index.find_for_namespace(name, namespace.labels)
-
-
-def _group_records_by_volume(
-    records: Mapping[str, DeletionRecord],
-) -> Mapping[str, Sequence[DeletionRecord]]:
-    """The records that retain each volume. volumes/release.py deletes those that have expired."""
-    grouped: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
-    for record in records.values():
-        if not record.is_unused:
-            for listed in record.volumes:
-                grouped[listed.name].append(record)
-    return grouped
-
-
-def _is_due(retention: AdvanceRetention, now: datetime) -> bool:
-    # Times are stored without fractions of a second, so wait for the end of the deadline's second.
-    return retention.deadline is not None and now > retention.deadline

@@ -17,6 +17,7 @@ from countersign.decision.undo_window import get_own_work_period, get_own_work_r
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.volumes.copies import copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
+from countersign.features.undo.volumes.reclaim import ReclaimReason, reclaim
 from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
 from countersign.features.undo.volumes.store import RetentionStore, build_recorded_volume
 from countersign.kube.api import Clock
@@ -126,28 +127,18 @@ class OwnWorkRetainer:
     async def _release_volumes_over_limit(self) -> None:
         """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""
         now = self._clock.now()
-        released: defaultdict[str, list[tuple[DeletionRecord, Volume, str]]] = defaultdict(list)
+        by_creator: defaultdict[str, list[tuple[Volume, DeletionRecord]]] = defaultdict(list)
         for volume in self._objects.volumes.values():
-            record = (
-                self._objects.records.get(volume.retention.record) if volume.retention else None
-            )
-            if (
-                volume.retention
-                and record
-                and record.kind is RecordKind.OWN_WORK
-                and not record.restoring_into
-                and volume.phase == "Released"
-            ):
-                released[record.requester].append((record, volume, volume.retention.policy))
-        for released_volume in released.values():
-            for record, volume, policy in sorted(
-                released_volume,
-                key=lambda each: (_measure_lifetime(each[1], now), each[0].approved),
-            )[:-_MAX_DISKS_PER_CREATOR]:
-                await self._objects.patch_volume(
-                    volume, {"persistentVolumeReclaimPolicy": policy}, None, version=volume.version
-                )
-                await self._objects.delete_deletion_record(record)
+            if volume.retention is None or volume.phase != "Released":
+                continue
+            record = self._objects.records.get(volume.retention.record)
+            if record and record.kind is RecordKind.OWN_WORK and not record.restoring_into:
+                by_creator[record.requester].append((volume, record))
+        for released in by_creator.values():
+            released.sort(key=lambda pair: (_measure_lifetime(pair[0], now), pair[1].approved))
+            for volume, record in released[:-_MAX_DISKS_PER_CREATOR]:
+                if await reclaim(self._objects, volume, ReclaimReason.CAP, now):
+                    await self._objects.delete_deletion_record(record)
 
 
 def _measure_lifetime(released: Volume, now: datetime) -> timedelta:

@@ -8,7 +8,7 @@ same format (docs/reference/decision-rules.md, Retention of deleted data).
 import base64
 import zlib
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum, auto
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -50,6 +50,8 @@ RECORD_KEY: Final = "record"
 INVENTORY_KEY: Final = "inventory"
 LOST_KEY: Final = "lost"
 OBJECTS_KEY: Final = "objects.json.gz"
+
+_UNDO_GRACE_PERIOD: Final = timedelta(days=1)
 
 
 class RecordKind(Enum):
@@ -120,6 +122,13 @@ class DeletionRecord(NamedTuple):
     @property
     def is_undone(self) -> bool:
         return self.undone_at is not None
+
+    @property
+    def ends_at(self) -> datetime:
+        """When the retention ends. That is a day after `until` while an undo is unfinished."""
+        if self.restoring_into and not self.is_undone:
+            return self.until + _UNDO_GRACE_PERIOD
+        return self.until
 
     @property
     def is_namespace(self) -> bool:

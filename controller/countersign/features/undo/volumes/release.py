@@ -1,28 +1,28 @@
-"""Frees retained volumes for an undo, or restores their reclaim policy when the retention ends.
+"""Carries each deletion record to its end: an undo, `discard`, its deadline or an unused approval.
 
-Restoring the policy usually deletes the volume. This module works from the deletion record and the
-retention annotation on each volume.
+It works from the record, and from the annotation on each volume, which outlives a deleted record.
 """
 
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from countersign.api.names import ANNOTATION_UNDONE, ANNOTATION_UNUSED, UNDONE
 from countersign.api.outcomes import Outcome
-from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retained_volumes import Volume
 from countersign.api.retention import Retention
 from countersign.api.status import build_retention_status_fields, read_change_request_progress
 from countersign.api.types import ChangeRequest, Target
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.volumes.reclaim import ReclaimReason, reclaim
 from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.kube.document import Json, get_string, get_uid
+from countersign.kube.document import get_uid, is_terminating
 from countersign.kube.errors import CannotDecideError
 from countersign.kube.times import render_time
 from countersign.operator.reports import Condition, StatusReport
@@ -36,9 +36,6 @@ _TIMEOUT_SECONDS: Final = 10.0
 _PAUSE_AFTER_DISCARD: Final = timedelta(minutes=1)
 # The longest time between the webhook allowing a deletion and the deletion beginning.
 IN_FLIGHT: Final = timedelta(minutes=1)
-# While an undo is unfinished, the retention of its volumes and saved objects is extended by this
-# time.
-_UNDO_GRACE_PERIOD: Final = timedelta(days=1)
 
 
 class VolumeReleaseReconciler:
@@ -100,80 +97,68 @@ class VolumeReleaseReconciler:
             raise failed
 
     async def _reconcile_deletion_record(
-        self, name: str, volumes: list[Volume], change_request: ChangeRequest | None
+        self, name: str, volumes: list[Volume], request: ChangeRequest | None
     ) -> None:
-        record, now = self._objects.records.get(name), self._clock.now()
-        # If somebody has deleted the retention record (a ConfigMap), the annotations on the volumes
-        # still say when the retention ends.
-        until = (
-            record.until
-            if record
-            else max(each.retention.until for each in volumes if each.retention)
-        )
-        if record and change_request and (record.restoring_into or record.is_revoked):
-            ended = Condition(
-                UNDONE,
-                holds=True,
-                reason=UNDONE,
-                message="The change was undone, so its approvals are no longer valid.",
-            )
+        record = self._objects.records.get(name)
+        now = self._clock.now()
+        if record and request and (record.restoring_into or record.is_revoked):
+            message = "The change was undone, so its approvals are no longer valid."
+            ended = Condition(UNDONE, holds=True, reason=UNDONE, message=message)
             await self._statuses.write_status(
-                StatusReport("changerequests", change_request.meta, (ended,), {})
+                StatusReport("changerequests", request.meta, (ended,))
             )
-        if record and record.restoring_into and not record.is_undone:
-            until += _UNDO_GRACE_PERIOD
+        if record:
+            ends_at = record.ends_at
+        else:
+            ends_at = max(volume.retention.until for volume in volumes if volume.retention)
+        released = Retention(released_at=render_time(now))
         if record and record.is_discarded:
             self._discarded[name] = now
             await self._erase(record)
-            await run_in_batches(volumes, self._restore_volume_reclaim_policy)
-            await run_in_batches(
-                [each for each in self._list_retained_in_advance(record) if not each.has_bound_pvc],
-                self._objects.end_advance_retention,
-            )
-            await self._close_deletion_record(
-                record, change_request, Retention(released_at=render_time(now))
-            )
-        elif now >= until:
-            await run_in_batches(volumes, self._release_volume_unless_still_retained)
-            await self._close_deletion_record(
-                record, change_request, Retention(released_at=render_time(now))
-            )
+            listed = self._list_retained_in_advance(record)
+            await self._reclaim([*volumes, *listed], ReclaimReason.DISCARD)
+            await self._close_deletion_record(record, request, released)
+        elif now >= ends_at:
+            if await self._reclaim(volumes, ReclaimReason.DEADLINE):
+                await self._close_deletion_record(record, request, released)
         elif record and record.restoring_into:
             if not record.is_undone:
-                await self._free_volumes_for_undo(record, change_request, now)
+                await self._free_volumes_for_undo(record, request, now)
         elif (
-            change_request
+            request
             # Another tool may delete the target long after the approval has expired.
-            and not change_request.is_triggered_deletion
+            and not request.is_triggered_deletion
             and not (record and record.is_unused)
-            and await self._was_rejected_or_expired_unused(change_request, now)
+            and await self._was_rejected_or_expired_unused(request, now)
         ):
-            await self._cancel_retention(record, change_request, volumes)
+            await self._cancel_retention(record, request, volumes)
+
+    async def _reclaim(self, volumes: Sequence[Volume], reason: ReclaimReason) -> bool:
+        """Returns whether the record no longer retains any of these volumes."""
+        action = partial(reclaim, self._objects, reason=reason, now=self._clock.now())
+        return all(await run_in_batches(volumes, action))
 
     async def _cancel_retention(
-        self,
-        deletion_record: DeletionRecord | None,
-        change_request: ChangeRequest,
-        volumes: Sequence[Volume],
+        self, record: DeletionRecord | None, request: ChangeRequest, volumes: Sequence[Volume]
     ) -> None:
         """Stop retaining the volumes whose PVCs were never deleted.
 
         The record of a namespace stays, since its approval also covered deleting the objects in it.
         """
-        still_bound = [each for each in volumes if await self._is_bound_to_original_pvc(each)]
-        await run_in_batches(still_bound, self._release_volume_unless_still_retained)
-        if len(still_bound) < len(volumes):
+        still_bound = [volume for volume in volumes if await self._is_bound_to_original_pvc(volume)]
+        are_reclaimed = await self._reclaim(still_bound, ReclaimReason.UNUSED_APPROVAL)
+        if not are_reclaimed or len(still_bound) < len(volumes):
             return
-        for volume in self._list_retained_in_advance(deletion_record):
+        for volume in self._list_retained_in_advance(record):
             if not await self._exists_and_is_not_terminating(volume.pvc_as_target):
                 return
-        if deletion_record and change_request.target.kind == NAMESPACES:
-            await self._write_retention_status(change_request, Retention())
+        if record and record.is_namespace:
+            await self._write_retention_status(request, Retention())
             await self._objects.annotate_record_with_time(
-                deletion_record, ANNOTATION_UNUSED, self._clock.now()
+                record, ANNOTATION_UNUSED, self._clock.now()
             )
         else:
-            await self._close_deletion_record(deletion_record, change_request, Retention())
+            await self._close_deletion_record(record, request, Retention())
 
     def _list_retained_in_advance(self, record: DeletionRecord | None) -> list[Volume]:
         """Returns the record's volumes that have the annotation of `retainVolumes: Always`.
@@ -188,26 +173,6 @@ class VolumeReleaseReconciler:
             if volume and volume.advance and volume.claim_uid in ("", listed.uid):
                 found.append(volume)
         return found
-
-    async def _release_volume_unless_still_retained(self, volume: Volume) -> None:
-        """Ends one record's retention of the volume.
-
-        If another record still retains the volume, the annotation then names that record.
-        """
-        mark, now = volume.retention, self._clock.now()
-        for other in self._objects.records.values():
-            keeps = (
-                mark
-                and other.name != mark.record
-                and now < other.until
-                and not (other.is_discarded or other.is_unused)
-            )
-            if mark and keeps and any(each.name == volume.name for each in other.volumes):
-                await self._objects.patch_volume(
-                    volume, {}, replace(mark, record=other.name, until=other.until)
-                )
-                return
-        await self._restore_volume_reclaim_policy(volume)
 
     async def _was_rejected_or_expired_unused(
         self, change_request: ChangeRequest, now: datetime
@@ -243,159 +208,103 @@ class VolumeReleaseReconciler:
             live = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
         except CannotDecideError:
             return False
-        return get_uid(live) == target.uid and not get_string(live, "metadata", "deletionTimestamp")
+        return get_uid(live) == target.uid and not is_terminating(live)
 
     async def _free_volumes_for_undo(
-        self, deletion_record: DeletionRecord, change_request: ChangeRequest | None, now: datetime
+        self, record: DeletionRecord, request: ChangeRequest | None, now: datetime
     ) -> None:
         """Free the volumes, so that restored PVCs with the old names can bind to them.
 
         Only namespaces whose UID the undo names get the data.
         """
-        unbound_count = 0
-        namespaces = {each.claim.partition("/")[0] for each in deletion_record.volumes}
         allowed = {
-            namespace: await self._is_undo_restoring_into_namespace(namespace, deletion_record)
-            for namespace in namespaces
+            name for name in record.namespaces if await self._is_restoring_into(name, record)
         }
-        for listed in deletion_record.volumes:
-            volume = self._objects.volumes.get(listed.name)
-            if (
-                volume is None
-                or volume.namespaced_pvc_name != listed.claim
-                or self._is_volume_in_later_deletion(volume, listed, deletion_record)
-            ):
-                continue
-            mark = volume.retention
-            if mark and volume.claim_uid:
-                mark = replace(mark, uid=volume.claim_uid)
-            if (
-                volume.phase == "Bound"
-                and volume.claim_uid
-                and (
-                    volume.claim_uid != listed.uid
-                    or await self._exists_and_is_not_terminating(volume.pvc_as_target)
-                )
-            ):
-                # The volume stays on Retain: people may delete the restored PVC and run the undo
-                # again.
-                if mark != volume.retention:
-                    await self._objects.patch_volume(volume, {}, mark)
-                continue
-            unbound_count += 1
-            if not volume.claim_uid:
-                # the restored namespace was deleted again during the undo
-                if not allowed[volume.namespace]:
-                    await self._objects.patch_volume(
-                        volume, {"claimRef": {"uid": listed.uid}}, mark
-                    )
-            # A volume that a new PVC has just bound may still have the phase Released.
-            elif (
-                not volume.has_bound_pvc
-                and allowed[volume.namespace]
-                and (
-                    volume.claim_uid == listed.uid
-                    or not await self._exists_and_is_not_terminating(volume.pvc_as_target)
-                )
-            ):
-                await self._objects.patch_volume(
-                    volume,
-                    {"claimRef": {"uid": None, "resourceVersion": None}},
-                    mark,
-                    version=volume.version,
-                )
-        if not unbound_count:
-            await self._objects.annotate_record_with_time(deletion_record, ANNOTATION_UNDONE, now)
-            await self._write_retention_status(
-                change_request, Retention(restored_at=render_time(now))
-            )
+        are_done = [await self._free_volume(record, allowed, listed) for listed in record.volumes]
+        if all(are_done):
+            await self._objects.annotate_record_with_time(record, ANNOTATION_UNDONE, now)
+            await self._write_retention_status(request, Retention(restored_at=render_time(now)))
+
+    async def _free_volume(
+        self, record: DeletionRecord, allowed_namespaces: Collection[str], listed: RecordedVolume
+    ) -> bool:
+        """Returns whether the undo has nothing more to do for this volume."""
+        volume = self._objects.volumes.get(listed.name)
+        if volume is None or volume.namespaced_pvc_name != listed.claim:
+            return True
+        if self._is_volume_in_later_deletion(volume, listed, record):
+            return True
+        is_allowed = volume.namespace in allowed_namespaces
+        if not volume.claim_uid:
+            if not is_allowed:  # The restored namespace was deleted again during the undo.
+                await self._objects.patch_volume(volume, {"claimRef": {"uid": listed.uid}})
+            return False
+        mark = volume.retention and replace(volume.retention, uid=volume.claim_uid)
+        pvc = volume.pvc_as_target
+        is_new_pvc = volume.claim_uid != listed.uid
+        if volume.phase == "Bound" and (
+            is_new_pvc or await self._exists_and_is_not_terminating(pvc)
+        ):
+            # The volume stays on Retain: people may delete the restored PVC and run the undo again.
+            if mark != volume.retention:
+                await self._objects.patch_volume(volume, {}, mark)
+            return True
+        if volume.has_bound_pvc or not is_allowed:
+            return False
+        # A volume that a new PVC has just bound may still have the phase Released.
+        if not (is_new_pvc and await self._exists_and_is_not_terminating(pvc)):
+            spec = {"claimRef": {"uid": None, "resourceVersion": None}}
+            await self._objects.patch_volume(volume, spec, mark)
+        return False
 
     def _is_volume_in_later_deletion(
-        self, volume: Volume, listed_volume: RecordedVolume, deletion_record: DeletionRecord
+        self, volume: Volume, listed: RecordedVolume, record: DeletionRecord
     ) -> bool:
         """Whether the volume was restored, and a later deletion record covers its new PVC."""
-        later = (
-            other
-            for other in self._objects.records.values()
-            if other.approved > deletion_record.approved and not other.is_unused
-        )
-        return any(
-            each.name == volume.name and each.uid != listed_volume.uid
-            for other in later
-            for each in other.volumes
-        )
+        for other in self._objects.list_records_of(volume):
+            if other.approved <= record.approved:
+                continue
+            if any(
+                later.name == volume.name and later.uid != listed.uid for later in other.volumes
+            ):
+                return True
+        return False
 
-    async def _is_undo_restoring_into_namespace(
-        self, namespace: str, deletion_record: DeletionRecord
-    ) -> bool:
+    async def _is_restoring_into(self, namespace: str, record: DeletionRecord) -> bool:
         try:
             live = await self._api.get(f"/api/v1/namespaces/{namespace}")
         except NotFoundError:
             return False
-        return get_uid(live) in deletion_record.restoring_into and not get_string(
-            live, "metadata", "deletionTimestamp"
-        )
+        return get_uid(live) in record.restoring_into and not is_terminating(live)
 
-    async def _restore_volume_reclaim_policy(self, volume: Volume) -> None:
-        """Restore the volume's previous reclaim policy.
-
-        If its PVC is gone, the storage driver then deletes the disk.
-
-        If somebody has bound the volume to another PVC by hand, it stays on Retain.
-        """
-        mark = volume.retention
-        if mark is None:
-            return
-        spec: Json = {"persistentVolumeReclaimPolicy": mark.policy}
-        if (volume.has_bound_pvc and volume.claim_uid != mark.uid) or not volume.claim:
-            spec = {}
-        # No new PVC has bound the volume. Restore the old UID in claimRef, since Kubernetes only
-        # deletes a volume that counts as Released.
-        elif not volume.claim_uid:
-            spec["claimRef"] = {"uid": mark.uid}
-        # With the resourceVersion, the patch fails if a PVC binds the volume concurrently.
-        await self._objects.patch_volume(volume, spec, None, version=volume.version)
-
-    async def _block_binding_of_unclaimed_volumes(self, deletion_record: DeletionRecord) -> None:
-        """Make the volumes unbindable again that an undo has freed, and that no PVC has bound.
+    async def _block_binding_if_unclaimed(self, listed: RecordedVolume) -> None:
+        """Make a volume unbindable again that an undo has freed, and that no PVC has bound.
 
         Volumes that were on Retain before have no retention annotation, and stay permanently.
         Without this, a later PVC with the old name would get their data.
         """
-        for listed in deletion_record.volumes:
-            volume = self._objects.volumes.get(listed.name)
-            if (
-                volume
-                and volume.namespaced_pvc_name == listed.claim
-                and not (volume.claim_uid or volume.retention)
-            ):
-                await self._objects.patch_volume(
-                    volume, {"claimRef": {"uid": listed.uid}}, None, version=volume.version
-                )
+        volume = self._objects.volumes.get(listed.name)
+        if volume is None or volume.claim_uid or volume.retention:
+            return
+        if volume.namespaced_pvc_name == listed.claim:
+            await self._objects.patch_volume(volume, {"claimRef": {"uid": listed.uid}})
 
     async def _close_deletion_record(
-        self,
-        deletion_record: DeletionRecord | None,
-        change_request: ChangeRequest | None,
-        retention: Retention,
+        self, record: DeletionRecord | None, request: ChangeRequest | None, retention: Retention
     ) -> None:
-        if deletion_record is not None:
-            if deletion_record.restoring_into:
-                await self._block_binding_of_unclaimed_volumes(deletion_record)
-            await self._objects.delete_deletion_record(deletion_record)
-            if deletion_record.undone_at:
-                retention = Retention(restored_at=render_time(deletion_record.undone_at))
-        await self._write_retention_status(change_request, retention)
+        if record is not None:
+            if record.restoring_into:
+                await run_in_batches(record.volumes, self._block_binding_if_unclaimed)
+            await self._objects.delete_deletion_record(record)
+            if record.undone_at:
+                retention = Retention(restored_at=render_time(record.undone_at))
+        await self._write_retention_status(request, retention)
 
     async def _write_retention_status(
-        self, change_request: ChangeRequest | None, retention: Retention
+        self, request: ChangeRequest | None, retention: Retention
     ) -> None:
-        if change_request is not None:
+        if request is not None:
+            fields = build_retention_status_fields(retention)
             await self._statuses.write_status(
-                StatusReport(
-                    "changerequests",
-                    change_request.meta,
-                    (),
-                    build_retention_status_fields(retention),
-                )
+                StatusReport("changerequests", request.meta, (), fields)
             )

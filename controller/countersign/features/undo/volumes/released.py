@@ -64,7 +64,7 @@ class ReleasedVolumeRecorder:
             own_work.until,
             retention.creator,
         )
-        await self._store.patch_volume(volume, {}, annotation, version=volume.version)
+        await self._store.patch_volume(volume, {}, annotation)
 
     async def _find_deletion_by_creator(
         self, retention: AdvanceRetention, records: Sequence[DeletionRecord]

@@ -53,6 +53,7 @@ from countersign.kube.times import render_time
 _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
+R = TypeVar("R")
 
 _MAX_CONCURRENT_WRITES: Final = 50  # the maximum number of objects that are written concurrently
 _VOLUMES_PATH: Final = "/api/v1/persistentvolumes"
@@ -63,6 +64,9 @@ class RetentionStore:
 
     `volumes` has all PersistentVolumes of the cluster, and `records` has our deletion records. Both
     are keyed by name.
+
+    The writes raise ApiError. One to a volume raises ConflictError if the volume has changed since
+    it was read, because the write was then planned for a state that is over.
     """
 
     def __init__(
@@ -79,12 +83,18 @@ class RetentionStore:
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
         self.records: dict[str, DeletionRecord] = {}
+        self._records_by_volume: dict[str, dict[str, DeletionRecord]] = {}
         watches.add_listener(_VOLUMES_PATH, self._handle_volume_event)
         watches.add_listener(self._path, self._handle_deletion_record_event)
 
     def check(self) -> None:
         """Raise CannotDecideError while the watches on volumes and records are not synced."""
         self._watches.check((_VOLUMES_PATH, self._path))
+
+    def list_records_of(self, volume: Volume) -> list[DeletionRecord]:
+        """The records that list the volume, except those of unused approvals."""
+        records = self._records_by_volume.get(volume.name, {})
+        return [record for record in records.values() if not record.is_unused]
 
     def does_target_store_retained_data(self, target: Target) -> bool:
         """Whether the target itself may store retained data.
@@ -122,43 +132,43 @@ class RetentionStore:
         if event != "DELETED" and LABEL_KEPT in get_mapping(document, "metadata", "labels"):
             with suppress(ValueError):
                 record = parse_deletion_record(document)
-        if record:
-            # These two parts are too large to cache.
-            self.records[name] = record._replace(inventory="", packed_manifests="")
-        elif self.records.pop(name, None) is None:
+        if record or name in self.records:
+            self._cache_record(name, record)
+            self._wake()
+
+    def _cache_record(self, name: str, record: DeletionRecord | None) -> None:
+        if before := self.records.get(name):
+            for volume in set(before.volume_names):
+                del self._records_by_volume[volume][name]
+                if not self._records_by_volume[volume]:
+                    del self._records_by_volume[volume]
+        if record is None:
+            self.records.pop(name, None)
             return
-        self._wake()
+        record = record._replace(inventory="", packed_manifests="")  # too large to cache
+        self.records[name] = record
+        for volume in record.volume_names:
+            self._records_by_volume.setdefault(volume, {})[name] = record
 
     async def patch_volume(
-        self,
-        volume: Volume,
-        spec: Json,
-        retention_annotation: RetentionAnnotation | None,
-        *,
-        version: str = "",
+        self, volume: Volume, spec: Json, annotation: RetentionAnnotation | None = None
     ) -> None:
-        """Patch a volume's spec, and its retention label and annotation.
+        """Patches a volume's spec, and its annotation if one is given."""
+        metadata = {}
+        if annotation:
+            metadata = _build_metadata("true", annotation.serialize())
+        await self._send_patch(volume, spec, metadata)
 
-        A `retention_annotation` of None removes both, unless the volume is retained in advance.
-        Raises ApiError.
-        """
-        if retention_annotation:
-            metadata = _build_metadata("true", retention_annotation.serialize())
-        elif volume.advance:
-            metadata = {}
-        else:
-            metadata = _build_metadata(None, None)
-        await self._send_patch(volume, spec, metadata, version)
+    async def end_retention(self, volume: Volume, spec: Json) -> None:
+        """Patches the spec, and removes our label and annotation. Only reclaim.py calls this."""
+        await self._send_patch(volume, spec, _build_metadata(None, None))
 
     async def retain_in_advance(self, volume: Volume, retention: AdvanceRetention) -> None:
-        """Sets the volume to Retain, with this annotation.
-
-        Raises ConflictError if the volume has changed meanwhile, or another ApiError.
-        """
+        """Sets the volume to Retain, with this annotation."""
         metadata = _build_metadata(LABEL_VALUE, retention.serialize())
         spec = {"persistentVolumeReclaimPolicy": RETAIN}
         try:
-            await self._send_patch(volume, spec, metadata, volume.version)
+            await self._send_patch(volume, spec, metadata)
         except ApiError as error:
             if error.status != HTTPStatus.UNPROCESSABLE_ENTITY:
                 raise
@@ -168,39 +178,18 @@ class RetentionStore:
                 claim_copy=drop_labels_and_annotations(retention.claim_copy),
             )
             metadata = _build_metadata(LABEL_VALUE, smaller.serialize())
-            await self._send_patch(volume, spec, metadata, volume.version)
-
-    async def end_advance_retention(self, volume: Volume) -> None:
-        """Restores the volume's reclaim policy.
-
-        If its PVC is gone, the storage driver then deletes the disk. Raises ConflictError if the
-        volume has changed meanwhile, or another ApiError.
-        """
-        retention = volume.advance
-        if retention is None:
-            return
-        spec: Json = {"persistentVolumeReclaimPolicy": volume.original_policy}
-        if not volume.claim_uid:
-            if (volume.namespace, volume.claim) == (retention.namespace, retention.claim):
-                # An undo was not finished. Kubernetes deletes only a volume that counts as Released.
-                spec["claimRef"] = {"uid": retention.uid}
-            else:
-                spec = {}  # Somebody has prepared the volume for another PVC, so it stays on Retain.
-        await self._send_patch(volume, spec, _build_metadata(None, None), volume.version)
+            await self._send_patch(volume, spec, metadata)
 
     async def fetch_volume(self, volume: Volume) -> JsonObject:
         """Read the whole volume from the API server. Raises ApiError."""
         return await self._api.get(f"{_VOLUMES_PATH}/{volume.name}")
 
-    async def _send_patch(self, volume: Volume, spec: Json, metadata: Json, version: str) -> None:
-        metadata = {**metadata, "uid": volume.uid}
-        if version:
-            metadata["resourceVersion"] = version
+    async def _send_patch(self, volume: Volume, spec: Json, metadata: Json) -> None:
+        patch = {"metadata": {**metadata, "uid": volume.uid, "resourceVersion": volume.version}}
+        if spec:
+            patch["spec"] = spec
         try:
-            answer = await self._api.patch(
-                f"{_VOLUMES_PATH}/{volume.name}",
-                {"metadata": metadata, **({"spec": spec} if spec else {})},
-            )
+            answer = await self._api.patch(f"{_VOLUMES_PATH}/{volume.name}", patch)
         except NotFoundError:
             self.volumes.pop(volume.name, None)
             return
@@ -209,11 +198,7 @@ class RetentionStore:
     async def retain_volume(
         self, volume: Volume, deletion_record_name: str, retain_until: datetime, creator: str = ""
     ) -> None:
-        """Set the volume to Retain, and save its previous reclaim policy in an annotation.
-
-        The patch fails if the volume has changed meanwhile, since the saved policy could then be
-        wrong.
-        """
+        """Set the volume to Retain, and save its previous reclaim policy in an annotation."""
         if volume.advance:
             # The record lists the volume, which retains it. Its annotation must get no deadline.
             retention = volume.advance._replace(
@@ -236,9 +221,7 @@ class RetentionStore:
             retain_until,
             creator,
         )
-        await self.patch_volume(
-            volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark, version=volume.version
-        )
+        await self.patch_volume(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark)
 
     async def write_deletion_record(
         self, record: DeletionRecord, copies: Iterable[Copy], environments: Iterable[str]
@@ -328,7 +311,7 @@ class RetentionStore:
             await self._api.delete(f"{self._path}/{record.name}", uid=record.uid)
         except (NotFoundError, ConflictError):
             _log.info("the record %s was gone already", record.name)
-        self.records.pop(record.name, None)
+        self._cache_record(record.name, None)
 
 
 def build_recorded_volume(volume: Volume) -> RecordedVolume:
@@ -352,6 +335,10 @@ def _unpack_manifests(record: JsonObject) -> list[Json]:
     return unpack_manifests(get_string(record, "binaryData", OBJECTS_KEY))
 
 
-async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[None]]) -> None:
+async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[R]]) -> list[R]:
+    results: list[R] = []
     for start in range(0, len(values), _MAX_CONCURRENT_WRITES):
-        await asyncio.gather(*map(action, values[start : start + _MAX_CONCURRENT_WRITES]))
+        results += await asyncio.gather(
+            *map(action, values[start : start + _MAX_CONCURRENT_WRITES])
+        )
+    return results

@@ -1,0 +1,105 @@
+"""Decides when a retained volume gets its reclaim policy back, which may erase its disk.
+
+The operator takes a volume off Retain nowhere else. Approvals, own work and `retainVolumes: Always`
+only say why they ask, and `plan_reclaim` has every condition under which the answer is no.
+"""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from enum import Enum, auto
+from typing import NamedTuple
+
+from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume
+from countersign.features.undo.volumes.store import RetentionStore
+from countersign.kube.document import Json
+
+
+class ReclaimReason(Enum):
+    DEADLINE = auto()
+    UNUSED_APPROVAL = auto()
+    """The approval has ended, and a live read shows that the volume's PVC is not being deleted."""
+    CAP = auto()
+    """The creator of own work has too many released disks, and nobody is restoring this one."""
+    DISCARD = auto()
+    """A person has discarded the volume's record."""
+
+
+class Reclaim(NamedTuple):
+    spec: Json
+    """A patch of the volume's spec. If it is empty, the volume stays on Retain."""
+    annotation: RetentionAnnotation | None = None
+    """Set if another record takes the volume over. Otherwise the retention ends."""
+
+
+def plan_reclaim(
+    store: RetentionStore, volume: Volume, reason: ReclaimReason, now: datetime
+) -> Reclaim | None:
+    """Returns the write that ends the volume's retention, or None if the retention must go on."""
+    saved = volume.advance or volume.retention
+    if saved is None:
+        return None  # Countersign did not set this volume's policy.
+
+    if reason is ReclaimReason.DISCARD:
+        if volume.advance and volume.has_bound_pvc:
+            return None  # The environment retains it, whatever happens to a record.
+    elif volume.policy == RETAIN or volume.retention:
+        if reason is ReclaimReason.DEADLINE and not _is_past_deadline(store, volume, now):
+            return None
+        for record in store.list_records_of(volume):
+            if volume.retention is None:
+                return None
+            is_running = now < record.until and not record.is_discarded
+            is_other = record.name != volume.retention.record
+            if is_running and is_other and reason is not ReclaimReason.CAP:
+                return Reclaim(
+                    {}, replace(volume.retention, record=record.name, until=record.until)
+                )
+
+    if volume.retention:
+        if (volume.has_bound_pvc and volume.claim_uid != saved.uid) or not volume.claim:
+            return Reclaim({})
+    elif not volume.claim_uid and (volume.namespace, volume.claim) != (
+        saved.namespace,
+        saved.claim,
+    ):
+        return Reclaim({})
+    spec: Json = {"persistentVolumeReclaimPolicy": volume.original_policy}
+    if not volume.claim_uid:
+        # An undo was not finished. Kubernetes deletes only a volume that counts as Released.
+        spec["claimRef"] = {"uid": saved.uid}
+    return Reclaim(spec)
+
+
+def _is_past_deadline(store: RetentionStore, volume: Volume, now: datetime) -> bool:
+    if volume.retention:
+        # If somebody has deleted the record, the annotation still says when the retention ends.
+        record = store.records.get(volume.retention.record)
+        if record is None:
+            return now >= volume.retention.until
+        return now >= record.ends_at
+    advance = volume.advance
+    if advance is None or advance.deadline is None:
+        return False
+    # A deadline does not count if the volume has been bound or released since it was set.
+    was_bound = advance.released is None
+    if was_bound != volume.has_bound_pvc or volume.claim_uid not in ("", advance.uid):
+        return False
+    # Times are stored without fractions of a second, so wait for the end of the deadline's second.
+    return now >= advance.deadline + timedelta(seconds=1)
+
+
+async def reclaim(
+    store: RetentionStore, volume: Volume, reason: ReclaimReason, now: datetime
+) -> bool:
+    """Makes the write that `plan_reclaim` allows, and returns whether there was one.
+
+    Raises ConflictError if the volume has changed since it was read, or another ApiError.
+    """
+    planned = plan_reclaim(store, volume, reason, now)
+    if planned is None:
+        return False
+    if planned.annotation:
+        await store.patch_volume(volume, planned.spec, planned.annotation)
+    else:
+        await store.end_retention(volume, planned.spec)
+    return True
