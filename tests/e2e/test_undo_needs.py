@@ -6,7 +6,7 @@ import re
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import deployment, manifest
+from tests.controlplane.objects import deployment, manifest, unique_name
 from tests.demo.person import ShellUser
 from tests.e2e._recording import wait_until_recording
 from tests.e2e.test_undo_safety import run_plugin, wait_for_entries
@@ -91,3 +91,27 @@ def test_person_on_call_who_may_not_read_a_needed_secret_succeeds(cluster, tmp_p
     person = create_namespace_undoer(cluster, name, tmp_path)
     said = run_plugin(person, f"undo --by kiro -n {name} --yes")
     assert f"could not read with your credentials: secrets {name}/key" in said
+
+
+def test_name_restores_what_an_operator_deleted_without_owner_references(cluster, shop, alice):
+    operator = cluster.new_service_account(unique_name("db"), "cluster-admin", namespace="tools")
+    objects = [
+        ("alice", "configmaps", manifest("ConfigMap", "db")),
+        (operator, "statefulsets", build_user_of_secret("db", "password", "StatefulSet")),
+        (operator, "secrets", manifest("Secret", "password", stringData={"a": "only copy"})),
+        (operator, "configmaps", manifest("ConfigMap", "backup-schedule")),
+    ]
+    urls = []
+    for user, plural, body in objects:
+        cluster.api.create(path(plural, namespace=shop), body)
+        urls.append(path(plural, body["metadata"]["name"], namespace=shop))
+        cluster.delete(user, urls[-1]).passed()
+    wait_for_entries(cluster, shop, len(objects))
+    [row] = re.findall(rf"(?m)^.*{shop}.*$", run_plugin(alice, "undo"))
+    assert "--all-deletions" in row
+
+    said = run_plugin(alice, f"undo {shop}/db --yes")
+    assert list(map(cluster.api.exists, urls)) == [True, True, True, False]
+    [command] = re.findall(r"same accident, run: kubectl countersign (.*)", said)
+    run_plugin(alice, f"{command} --yes")
+    assert cluster.api.exists(urls[-1])

@@ -15,7 +15,7 @@ from countersign.cli.terminal import Terminal, style_bold, style_green, style_re
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.history_health import read_history_write_error
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
-from countersign.features.undo.cli.plan.objects import group_changes_by_object, plan_undo
+from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.read.history import (
     ADMINISTRATOR_HINT,
     HistoryFilter,
@@ -25,7 +25,7 @@ from countersign.features.undo.cli.read.history import (
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.eviction import DELETIONS, UPDATES
-from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.evidence import RecordedChange, group_changes_by_object
 from countersign.features.undo.history.fields import (
     LAST_APPLIED_ANNOTATION,
     build_old_or_new_side_of_diff,

@@ -20,6 +20,7 @@ class UndoOptions(NamedTuple):
     privileged: bool = False
     accept_loss: bool = False
     without: Sequence[str] = ()
+    all_deletions: bool = False
     wait: timedelta | None = None
     """How long to wait until the workloads are ready, or None for not at all."""
 

@@ -19,6 +19,7 @@ from countersign.features.undo.cli.discard_history import (
     discard_history_entries,
     list_entries_of_namespace,
 )
+from countersign.features.undo.cli.disk_choice import choose_disk
 from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.read.live import get_existing_objects, list_retained_volumes
 from countersign.features.undo.cli.read.records import (
@@ -30,7 +31,6 @@ from countersign.features.undo.cli.report.listing import format_volume_lines
 from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_executed
 from countersign.features.undo.cli.select.disks import (
     check_has_own_record,
-    choose_disk,
     find_released_records,
     list_disks,
 )
@@ -210,7 +210,10 @@ def _select_records(
         if candidates:
             now = SystemClock().now()
             return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
-    if found := find_newest_deletion(cluster, terminal, records, name):
+    found, notes = find_newest_deletion(cluster, records, name)
+    for note in notes:
+        terminal.print_line(note)
+    if found:
         return [found]
     if released:
         return released

@@ -19,17 +19,20 @@ from countersign.features.undo.cli.apply.applier import apply_plan
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.records import check_permission
 from countersign.features.undo.cli.context import Context, UndoOptions
+from countersign.features.undo.cli.gather import gather_selection
 from countersign.features.undo.cli.history_health import read_history_write_error
 from countersign.features.undo.cli.plan.consent import confirm_plan
 from countersign.features.undo.cli.plan.planner import build_plan
 from countersign.features.undo.cli.plan.step import UndoStep
-from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import (
+    HistoryFilter,
+    HistoryStore,
+    build_unknown_name_error,
+)
 from countersign.features.undo.cli.read.records import list_deletion_records
+from countersign.features.undo.cli.report.others import describe_other_deletions
 from countersign.features.undo.cli.report.plan import print_plan
 from countersign.features.undo.cli.report.result import Result, print_result
-from countersign.features.undo.cli.select.advice import describe_other_deletions
-from countersign.features.undo.cli.select.names import select
-from countersign.features.undo.cli.select.selection import Subject
 from countersign.features.undo.cli.verify.gaps import find_gaps
 from countersign.features.undo.cli.verify.needs import verify_needs
 from countersign.features.undo.cli.verify.readiness import check_readiness
@@ -52,9 +55,11 @@ def undo_changes(
     )
     context = Context(cluster, terminal, options, now, history, records)
     # 2.
-    selection = select(context, history_filter)
+    selection = gather_selection(context, history_filter)
     _warn(terminal, read_history_write_error(cluster), history.describe_invalid_entries())
     if not (selection.changes or selection.records or selection.evicted):
+        if history_filter.names:
+            raise build_unknown_name_error(history_filter.names[0])
         terminal.print_line(history.suggest_matching_filters())
         return 0
     if selection.has_always_recorded:  # Selecting may have waited for the records of volumes.
@@ -89,9 +94,7 @@ def undo_changes(
             f"To reverse this undo: {get_program_name()} undo {journal.name} --created"
         )
     print_result(context, selection, result)
-    _warn(terminal, selection.advice)
-    if selection.subject is Subject.DELETION:
-        _warn(terminal, describe_other_deletions(cluster, history, selection.records[0]))
+    _warn(terminal, selection.advice, *describe_other_deletions(context, selection, plan.steps))
     # 7.
     is_ready = check_readiness(context, outcomes)
     return int(not (result.is_complete and is_ready))

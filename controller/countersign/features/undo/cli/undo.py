@@ -24,6 +24,7 @@ _EXAMPLES: Final = """\
   {program} undo payments --wait         restore a deleted namespace, and wait until its workloads run
   {program} undo payments/data           restore one PVC or other object
   {program} undo -n shop --by USER --since 1h   restore a prune, with recordDeletions: Always
+  {program} undo -n shop --all-deletions --since 1h   restore what anybody deleted there
 
 If undo is interrupted, run the same command again to continue."""
 
@@ -43,6 +44,10 @@ def undo_command(arguments: Sequence[str]) -> int:
     add_history_filter_flags(parser)
     for flags, does in (
         (["-y", "--yes"], "apply the plan without asking for confirmation"),
+        (
+            ["--all-deletions"],
+            "with -n and --since, restore everything that was deleted in that namespace since then, whoever deleted it",
+        ),
         (["--created"], "also delete the objects that the agent created"),
         (
             ["--into-existing"],
@@ -114,4 +119,10 @@ def _parse_arguments(
     options = parser.parse_intermixed_args(others)
     if timeout is not None:
         options.wait = timeout
+    if options.all_deletions and (options.by or options.name):
+        parser.error(
+            "argument --all-deletions: it selects everybody's deletions, so leave out --by and NAME"
+        )
+    if options.all_deletions and not (options.namespace and options.since):
+        parser.error("argument --all-deletions: add both -n NAMESPACE and --since TIME")
     return options

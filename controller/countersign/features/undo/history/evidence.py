@@ -5,7 +5,7 @@ webhook denied. At most one attempt on each resourceVersion was stored, and the 
 states show which.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy
 from itertools import groupby
 from typing import Final, NamedTuple
@@ -53,6 +53,14 @@ class RecordedChange(NamedTuple):
     @property
     def is_fully_undone(self) -> bool:
         return self.undone and not self.open_fields
+
+
+def group_changes_by_object(changes: Iterable[RecordedChange]) -> list[list[RecordedChange]]:
+    """Group the changes by object name, with the oldest first in each group."""
+    found: dict[str, list[RecordedChange]] = {}
+    for change in sorted(changes, key=lambda each: each.entry.at):
+        found.setdefault(change.entry.place.display_name, []).append(change)
+    return list(found.values())
 
 
 def select_changes_persisted_by_api_server(

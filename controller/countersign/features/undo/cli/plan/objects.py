@@ -27,6 +27,7 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.features.undo.history.evidence import (
     RecordedChange,
+    group_changes_by_object,
     select_changes_persisted_by_api_server,
 )
 from countersign.features.undo.history.fields import diff_fields, strip_metadata_and_status
@@ -42,14 +43,6 @@ from countersign.kube.document import JsonObject, get_list, get_mapping, get_str
 _RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
 _REQUESTED_SIZE: Final = ["spec", "resources", "requests", "storage"]
 _RESTORE_NOTES: Final = {"jobs.batch": Cause.SUSPENDED, DEFINITIONS: Cause.WITHOUT_RESOURCES}
-
-
-def group_changes_by_object(changes: Iterable[RecordedChange]) -> list[list[RecordedChange]]:
-    """Group the changes by object name, with the oldest first in each group."""
-    found: dict[str, list[RecordedChange]] = {}
-    for change in sorted(changes, key=lambda each: each.entry.at):
-        found.setdefault(change.entry.place.display_name, []).append(change)
-    return list(found.values())
 
 
 def plan_undo(

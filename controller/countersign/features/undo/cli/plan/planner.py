@@ -71,7 +71,7 @@ class Plan(NamedTuple):
 
 
 def build_plan(context: Context, selection: Selection) -> Plan:
-    steps = _plan_steps(context, selection.changes)
+    steps = _plan_steps(context, rewind_uninstalled_records(selection.changes))
     if selection.subject is Subject.CHANGES:
         steps = _widen_to_helm_upgrades(context, steps)
     steps += _plan_unrecorded_objects(context.cluster, selection)

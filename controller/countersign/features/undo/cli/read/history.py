@@ -79,6 +79,12 @@ class UnknownNameError(CountersignError):
     """No history entry matches a name that the user gave."""
 
 
+def build_unknown_name_error(name: str) -> UnknownNameError:
+    return UnknownNameError(
+        f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
+    )
+
+
 class HistoryFilter(NamedTuple):
     """Selects history entries by the user's arguments.
 
@@ -369,9 +375,7 @@ class HistoryStore:
                 or name == self.get_entry_label(each, LABEL_RUN)
                 for each in found
             ):
-                raise UnknownNameError(
-                    f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
-                )
+                raise build_unknown_name_error(name)
         if not self.namespace:
             raise CountersignError(
                 "This cluster has no change history: Countersign is not installed, or is older than this plugin. Check your context, or ask a cluster administrator to upgrade Countersign."

@@ -16,7 +16,7 @@ from countersign.features.undo.cli.read.records import (
     RecordKind,
     list_deletion_records,
 )
-from countersign.features.undo.cli.report.recorded import print_recorded_deletions
+from countersign.features.undo.cli.report.recorded import RecordedDeletions
 from countersign.features.undo.cli.select.deletions import select_executed
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import JsonObject
@@ -32,9 +32,16 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
     records = select_executed(cluster, stored)
     entries = _read_history_since(cluster, records)
     newest = {each.display_name: each for each in reversed(records)}
+    recorded = RecordedDeletions(cluster)
+
+    def name_record(record: DeletionRecord) -> str:
+        if newest[record.display_name] is not record or recorded.has_taken_name_of(record):
+            return record.name
+        return record.display_name
+
     rows = [
         (
-            each.display_name if newest[each.display_name] is each else each.name,
+            name_record(each),
             format_volume_count_and_size(each.volumes),
             describe_time_since_deletion(each, entries, volumes, now),
             each.requester,
@@ -45,7 +52,7 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
         if not each.is_discarded and (not each.is_undone or each.has_released_volume(volumes))
     ]
     program = get_program_name()
-    if print_recorded_deletions(cluster, terminal, stored, now) and not rows:
+    if recorded.print_table(terminal, stored, now) and not rows:
         return
     if not rows:
         terminal.print_line(

@@ -1,1 +1,1 @@
-"""Turns the user's arguments into one Selection, whichever source has the copies."""
+"""Decides what is to come back. It only reads: gather.py prints, asks and waits."""

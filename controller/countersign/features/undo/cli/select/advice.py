@@ -7,14 +7,9 @@ single deletion covers them all.
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
-from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.history import HistoryStore
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.history.entry import DELETE
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
@@ -41,31 +36,6 @@ def describe_contents_of_namespace(
         names = format_truncated_list(sorted(deleted), _MAX_LISTED)
         lines.append(f"To restore one deletion, run `{get_program_name()} undo NAME` with: {names}")
     return "\n".join(lines)
-
-
-def describe_other_deletions(
-    cluster: KubectlClient, store: HistoryStore, record: DeletionRecord
-) -> str:
-    """Describes what else the requester of an approved deletion has deleted in that namespace.
-
-    It names only the objects that are still missing, and returns "" if there are none. Raises
-    KubectlError.
-    """
-    namespace = record.target.namespace
-    if not (namespace and record.scope):
-        return ""
-    requester = record.requester
-    entries = store.list_entries(HistoryFilter(by=requester, namespace=namespace))
-    deleted = {each.place for each in entries if each.operation == DELETE}
-    changes = store.load_all_changes_of_same_objects(
-        [each for each in entries if each.place in deleted]
-    )
-    live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
-    steps = [each for each in plan_undo(changes, live.found) if each.action is UndoAction.RESTORE]
-    if not steps:
-        return ""
-    names = format_truncated_list(sorted(each.place.display_name for each in steps), _MAX_LISTED)
-    return f"The history has more deletions by {requester} in this namespace, which are not undone: {names}.\n{advise_on_namespace(namespace)}"
 
 
 def advise_on_namespace(namespace: str) -> str:

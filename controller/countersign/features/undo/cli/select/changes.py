@@ -2,9 +2,7 @@
 
 from collections.abc import Sequence
 
-from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.objects import group_changes_by_object
 from countersign.features.undo.cli.read.history import (
     LABEL_OWN,
     LABEL_RUN,
@@ -15,14 +13,15 @@ from countersign.features.undo.cli.read.history import (
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.deletions import (
+    find_approved_deletions,
     load_changes,
     load_deletion,
-    wait_until_deleted,
 )
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import (
     RecordedChange,
+    group_changes_by_object,
     select_changes_persisted_by_api_server,
 )
 from countersign.kube.errors import CountersignError
@@ -32,20 +31,34 @@ from countersign.kube.words import format_truncated_list
 def select_changes(context: Context, history_filter: HistoryFilter) -> Selection:
     """Raises CountersignError."""
     called = {each.name: each.display_name for each in context.records}
-    names = [called.get(name, name) for name in history_filter.names]
-    chosen = _load_matching_changes(context, history_filter._replace(names=names))
-    changes = list(chosen)
-    records = []
-    unfinished = {}
-    for record in _find_approved_deletions(context.records, chosen):
-        try:
-            wait_until_deleted(context, record)
-        except CountersignError as error:
-            for entry in (each.entry for each in chosen):
-                if record.target_uid in (entry.uid, entry.namespace_uid):
-                    unfinished[entry.place] = str(error)
-            continue
-        records.append(record)
+    wanted = history_filter._replace(
+        names=[called.get(name, name) for name in history_filter.names]
+    )
+    history = context.history
+    entries = [each for each in history.select_entries(wanted) if _is_meant(history, wanted, each)]
+    changes = _load_matching_changes(context, wanted, entries)
+    warnings = []
+    if reached := sorted(
+        {each.place.display_name for each in entries if each.operation == CONNECT}
+    ):
+        warning = f"What was done through exec or another connection cannot be undone: {format_truncated_list(reached, 5)}."
+        if wanted.names and not changes:
+            raise CountersignError(warning)
+        warnings.append(warning)
+    selected = (change.entry for change in changes if change.selected)
+    records = find_approved_deletions(context.records, selected)
+    return Selection(Subject.CHANGES, changes, records, warnings=warnings)
+
+
+def add_contents_of_records(context: Context, selection: Selection) -> Selection:
+    """Adds what the selected records' deletions have removed, once they are complete."""
+    if selection.subject is Subject.DISKS:
+        return selection
+    if selection.subject is Subject.DELETION:
+        return selection._replace(changes=load_deletion(context, selection.records[0]))
+    records = selection.records
+    changes = list(selection.changes)
+    for record in records:
         if record.is_undone:  # Whoever has deleted it again since then meant to.
             changes += load_changes(context.history, record)
         else:
@@ -55,13 +68,14 @@ def select_changes(context: Context, history_filter: HistoryFilter) -> Selection
     changes = list({(each.entry.name, each.entry.place): each for each in changes}.values())
     if not context.options.created:
         changes = _keep_created_targets(changes, records)
-    return Selection(Subject.CHANGES, changes, records, unfinished)
+    return selection._replace(changes=changes)
 
 
-def _load_matching_changes(context: Context, wanted: HistoryFilter) -> list[RecordedChange]:
+def _load_matching_changes(
+    context: Context, wanted: HistoryFilter, entries: Sequence[HistoryEntry]
+) -> list[RecordedChange]:
     """An object's name without `--by` or `--since` selects only its latest stored change."""
     history = context.history
-    entries = [each for each in history.select_entries(wanted) if _is_meant(history, wanted, each)]
     for name in wanted.names:
         places = (each.place for each in entries if is_name_of_object(name, each.place))
         if len({each.namespace for each in places}) > 1:
@@ -69,13 +83,6 @@ def _load_matching_changes(context: Context, wanted: HistoryFilter) -> list[Reco
                 f"{name!a} has changes in several namespaces. Choose one with -n NAMESPACE."
             )
     changes = history.load_all_changes_of_same_objects(entries)
-    if reached := sorted(
-        {each.place.display_name for each in entries if each.operation == CONNECT}
-    ):
-        warning = f"What was done through exec or another connection cannot be undone: {format_truncated_list(reached, 5)}."
-        if wanted.names and not changes:
-            raise CountersignError(warning)
-        context.terminal.print_line(style_yellow(warning))
     if not wanted.names or wanted.by or wanted.since:
         return changes
     live = try_reading_live_objects(context.cluster, (each.entry.place for each in changes)).found
@@ -99,16 +106,6 @@ def _is_meant(history: HistoryStore, wanted: HistoryFilter, entry: HistoryEntry)
         return bool(wanted.by) and not history.get_entry_label(entry, LABEL_OWN)
     # Changes by people are selected only if the command names them.
     return bool(wanted.names or (entry.author and (wanted.by or entry.agents)))
-
-
-def _find_approved_deletions(
-    records: Sequence[DeletionRecord], changes: Sequence[RecordedChange]
-) -> list[DeletionRecord]:
-    """Those whose targets the changes deleted. An earlier undo may have restored only the target."""
-    gone = {each.entry.uid for each in changes if each.entry.operation == DELETE and each.selected}
-    return [
-        each for each in records if each.scope and not each.is_unused and each.target_uid in gone
-    ]
 
 
 def _keep_created_targets(

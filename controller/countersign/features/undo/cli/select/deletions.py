@@ -3,24 +3,14 @@
 The functions raise CountersignError.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from countersign.api.deletion_triggers import MEMBERS
 from countersign.cli.kubectl import KubectlClient
-from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.dialog import wait_until
-from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.blockers import (
-    explain_blocked_deletions,
-    list_blocking_pods,
-)
 from countersign.features.undo.cli.read.claims import mounts_claim
 from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
 from countersign.features.undo.cli.read.live import (
-    get_existing_objects,
-    read_live_objects,
     try_reading_live_objects,
 )
 from countersign.features.undo.cli.read.records import (
@@ -30,13 +20,12 @@ from countersign.features.undo.cli.read.records import (
     read_volumes_of,
 )
 from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
-from countersign.features.undo.history.kinds import CLAIMS
+from countersign.features.undo.history.kinds import CLAIMS, would_creation_start_backup_or_job
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.kube.document import (
-    JsonObject,
     get_mapping,
-    get_owner_uids,
     get_uid,
     is_terminating,
 )
@@ -48,8 +37,7 @@ def select_deletion(context: Context, record: DeletionRecord) -> Selection:
     check_not_discarded([record], record.target_description)
     if record.scope and not context.history.namespace:
         context.history.use_history_left_by_helm_rollback(record.own_namespace)
-    wait_until_deleted(context, record)
-    return Selection(Subject.DELETION, load_deletion(context, record), [record])
+    return Selection(Subject.DELETION, (), [record])
 
 
 def check_not_discarded(records: Sequence[DeletionRecord], description: str) -> None:
@@ -102,48 +90,33 @@ def _revert_trigger(change: RecordedChange, saved: RecordedChange) -> RecordedCh
     return change._replace(body={**get_mapping(change.body), "object": reverted})
 
 
-def wait_until_deleted(context: Context, record: DeletionRecord) -> None:
-    """Waits until the deletion is complete, because only then has the history recorded all of it."""
-    cluster = context.cluster
-    places = [each.entry.place for each in record.unpack_claims()]
-    if record.target.qualified_resource == CLAIMS and record.kind is not RecordKind.RELEASED:
-        for place, claim in read_live_objects(cluster, places).items():
-            if is_terminating(claim) and (pods := list_blocking_pods(cluster, place)):
-                raise CountersignError(
-                    f"PVC {place.namespaced_name} is terminating, but pod {pods[0]} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
-                    "At a convenient time, scale that pod's workload to zero, then run the same command again."
-                )
-
-    def list_remains() -> list[JsonObject]:
-        found = read_targets(cluster, [record])
-        found += get_existing_objects(cluster, "namespaces", record.namespaces)
-        found += filter(None, read_live_objects(cluster, places).values())
-        # The garbage collector is about to delete a PVC whose owner is gone.
-        gone = {record.target_uid} - set(map(get_uid, found))
-        return [each for each in found if is_terminating(each) or gone & get_owner_uids(each)]
-
-    wait_until(
-        context.terminal,
-        lambda: not list_remains(),
-        f"the deletion of {record.target_description} is complete",
-        "Remove what blocks the deletion, such as a finalizer. Then run the same command again.",
-        lambda: explain_blocked_deletions(cluster, list_remains()),
-    )
-
-
 def find_newest_deletion(
-    cluster: KubectlClient, terminal: Terminal, records: Sequence[DeletionRecord], name: str
-) -> DeletionRecord | None:
-    """The record of the latest deletion of the object with this name, by approval or as own work."""
+    cluster: KubectlClient, records: Sequence[DeletionRecord], name: str
+) -> tuple[DeletionRecord | None, list[str]]:
+    """The record of the latest deletion of the object with this name, by approval or as own work.
+
+    Also returns a note if there are older ones.
+    """
     named = [each for each in records if name in (each.name, each.display_name)]
     made = select_executed(
         cluster, [each for each in named if each.kind is not RecordKind.RELEASED]
     )
+    notes = []
     if older := ", ".join(f"{each.name} ({format_time(each.approved)})" for each in made[1:]):
-        terminal.print_line(
+        notes.append(
             f"{len(made)} deletions of {name} are retained, and the newest is selected. To select an older one, use its name instead: {older}\n"
         )
-    return next(iter(made), None)
+    return next(iter(made), None), notes
+
+
+def find_approved_deletions(
+    records: Sequence[DeletionRecord], entries: Iterable[HistoryEntry]
+) -> list[DeletionRecord]:
+    """Those whose targets the entries deleted. An earlier undo may have restored only the target."""
+    gone = {entry.uid for entry in entries if entry.operation == DELETE}
+    return [
+        each for each in records if each.scope and not each.is_unused and each.target_uid in gone
+    ]
 
 
 def select_executed(
@@ -168,13 +141,19 @@ def select_executed(
 
 
 def _has_removed_any_object(cluster: KubectlClient, record: DeletionRecord) -> bool:
-    changes = [
-        each
-        for each in load_changes(HistoryStore(cluster), record)
-        if each.entry.place.qualified_resource not in ("namespaces", CLAIMS)
-    ]
-    live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
-    removed = {UndoAction.RESTORE, UndoAction.CANNOT, UndoAction.FINISH}
-    if record.scope:  # Without a history, an object that differs may only have been updated.
-        removed.add(UndoAction.DIFFERS)
-    return any(each.action in removed for each in plan_undo(changes, *live))
+    entries = []
+    for change in load_changes(HistoryStore(cluster), record):
+        place = change.entry.place
+        is_holder = place.qualified_resource in ("namespaces", CLAIMS)
+        is_open = change.selected and not change.undone and change.entry.operation == DELETE
+        if is_open and not (is_holder or would_creation_start_backup_or_job(place)):
+            entries.append(change.entry)
+    found = try_reading_live_objects(cluster, (entry.place for entry in entries)).found
+    for entry in entries:
+        live = found[entry.place]
+        if not live or is_terminating(live):
+            return True
+        # The copies in the record of an earlier version have no UID.
+        if entry.uid and entry.uid != get_uid(live):
+            return True
+    return False

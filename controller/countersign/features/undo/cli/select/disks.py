@@ -6,26 +6,21 @@ Several disks can have had one PVC name, when a GitOps tool has recreated the PV
 again. The newest may then be the tool's empty one, so the user chooses.
 """
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.read.claims import get_release_time, is_bound
+from countersign.features.undo.cli.read.claims import is_bound
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind, read_volumes_of
 from countersign.features.undo.cli.select.deletions import (
     check_not_discarded,
     select_executed,
-    wait_until_deleted,
 )
 from countersign.features.undo.cli.select.selection import Selection, Subject
 from countersign.kube.document import JsonObject, get_name, get_owner_uids, get_string
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import parse_optional_time
-from countersign.presentation.change_requests import format_short_duration
 
 # The PVCs of one owner are not released at once, since each waits for its pod to stop.
 _LONGEST_DELETION: Final = timedelta(minutes=10)
@@ -56,33 +51,37 @@ class Disk(NamedTuple):
         return f"PVC {self.claim}, {self.size} (volume {self.name})"
 
 
-def select_disks(context: Context, name: str) -> Selection | None:
-    """None if the name means something else, such as an approved deletion.
+ChooseDisk = Callable[[Sequence[Disk]], Disk]
+"""Returns the one of a PVC name's disks that the user means. Raises CountersignError."""
+
+
+def select_disks(context: Context, name: str, choose: ChooseDisk) -> Selection:
+    """It has no records if the name means something else, such as an approved deletion.
 
     Raises CountersignError.
     """
     records = context.records
     named = find_released_records(records, name)
     if not named and not any(name in each.volume_names for each in records):
-        return None
+        return Selection(Subject.DISKS, (), ())
     check_not_discarded(named, name)
     disks = list_disks(records, read_volumes_of(context.cluster, records))
-    chosen = _choose_disks(context, disks, named, name)
-    for disk in disks:
-        if disk.record in named and disk not in chosen and not disk.is_bound:
-            context.terminal.print_line(
-                f"Also retained: {disk.description}. To restore that disk, run: {get_program_name()} undo {disk.name}"
-            )
-    if not chosen:
-        return None
-    for disk in chosen:
-        wait_until_deleted(context, disk.record)
+    chosen = _choose_disks(context, disks, named, name, choose)
+    notes = [
+        f"Also retained: {disk.description}. To restore that disk, run: {get_program_name()} undo {disk.name}"
+        for disk in disks
+        if disk.record in named and disk not in chosen and not disk.is_bound
+    ]
     claims = [claim for each in chosen for claim in each.record.unpack_claims()]
-    return Selection(Subject.DISKS, claims, [each.record for each in chosen])
+    return Selection(Subject.DISKS, claims, [each.record for each in chosen], notes=notes)
 
 
 def _choose_disks(
-    context: Context, disks: Sequence[Disk], named: Sequence[DeletionRecord], name: str
+    context: Context,
+    disks: Sequence[Disk],
+    named: Sequence[DeletionRecord],
+    name: str,
+    choose: ChooseDisk,
 ) -> list[Disk]:
     """Returns one disk for each PVC that the name selects."""
     namesakes = [each for each in context.records if each.display_name == name]
@@ -98,16 +97,13 @@ def _choose_disks(
             check_has_own_record(disk, "undo")
         return chosen
     chosen = []
-    may_ask = not context.options.yes
     for claim in sorted({each.display_name for each in named}):
         found = [each for each in disks if each.claim == claim]
         begun = [each for each in found if each.record.restoring_into]
         if len(begun) == 1:  # The user has chosen already, and repeats the command.
             chosen += begun
         elif found:
-            chosen.append(
-                choose_disk(context.terminal, found, "undo", context.now, may_ask=may_ask)
-            )
+            chosen.append(choose(found))
     return [each for each in chosen if each.record.kind is RecordKind.RELEASED]
 
 
@@ -146,41 +142,9 @@ def list_disks(records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObje
     return list(disks.values())
 
 
-def choose_disk(
-    terminal: Terminal, disks: Sequence[Disk], command: str, now: datetime, *, may_ask: bool
-) -> Disk:
-    """Ask which of the disks of one PVC name is meant. Raises CountersignError."""
-    if len(disks) == 1:
-        return disks[0]
-    terminal.print_line(
-        f"{len(disks)} disks have belonged to a PVC named {disks[0].claim}. The newest may be an empty one that a tool created."
-    )
-    terminal.print_table(
-        ("VOLUME", "SIZE", "CREATED", "PVC DELETED"), [_build_row(each, now) for each in disks]
-    )
-    answer = ""
-    if may_ask:
-        with suppress(NoTerminalError):
-            answer = terminal.prompt("Which one? Type the name of its volume: ")
-    chosen = next((each for each in disks if each.name == answer), None)
-    if chosen is None:
-        raise CountersignError(
-            f"Nothing was changed. To choose a disk, run: {get_program_name()} {command} VOLUME"
-        )
-    check_has_own_record(chosen, command)
-    return chosen
-
-
 def check_has_own_record(disk: Disk, command: str) -> None:
     """Raises CountersignError for a disk of a deletion that may include more than this disk."""
     if disk.record.kind is not RecordKind.RELEASED:
         raise CountersignError(
             f"Nothing was changed: the volume {disk.name} is part of the deletion of {disk.record.target_description}. To {command} all of that, run: {get_program_name()} {command} {disk.record.name}"
         )
-
-
-def _build_row(disk: Disk, now: datetime) -> tuple[str, str, str, str]:
-    created = parse_optional_time(get_string(disk.volume, "metadata", "creationTimestamp"))
-    deleted = get_release_time(disk.volume) or disk.record.approved
-    age = f"{format_short_duration(now - created)} ago" if created else "unknown"
-    return disk.name, disk.size, age, f"{format_short_duration(now - deleted)} ago"

@@ -75,7 +75,7 @@ def _list_filtered_periods(
         else:
             yield _Period(DELETIONS, "", user, since)
             yield _Period(UPDATES, "", user, since)
-    if wanted.by and wanted.namespace and wanted.since:
+    if (wanted.by or context.options.all_deletions) and wanted.namespace and wanted.since:
         yield _Period(ALWAYS, wanted.namespace, wanted.by, wanted.since)
 
 

@@ -1,53 +1,56 @@
-"""Selects what `recordDeletions: Always` has recorded. The functions raise CountersignError.
+"""Selects deletions with all that they caused, which `recordDeletions: Always` has recorded.
 
-Most of these deletions were deliberate. So one is selected only by its name, by its user, namespace
-and time together, or because a selected deletion caused it.
+Most of these deletions were deliberate. So one is selected only by its name, by its namespace and
+time together with `--by` or `--all-deletions`, or because a selected deletion caused it.
+
+The functions raise CountersignError.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.advance_retention import read_advance_retention
 from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.dialog import wait_until
-from countersign.features.undo.cli.plan.helm import rewind_uninstalled_records
-from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
 from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter
-from countersign.features.undo.cli.read.live import list_retained_volumes, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.recorded import (
     LONGEST_PRUNE,
+    is_housekeeping,
     list_deleted_just_before,
+    list_namesakes,
     load_cascades,
     read_cascades,
     select_executed_entries,
 )
-from countersign.features.undo.cli.read.records import (
-    DeletionRecord,
-    RecordKind,
-    list_deletion_records,
-)
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.cli.select.deletions import find_approved_deletions
+from countersign.features.undo.cli.select.selection import Recorded, Selection, Subject
 from countersign.features.undo.history.cascades import Cascades
-from countersign.features.undo.history.entry import (
-    CREATE,
-    DELETE,
-    UPDATE,
-    HistoryEntry,
-    ObjectLocation,
-)
+from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import JsonObject, get_uid, is_terminating
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time
 
-_NOTHING: Final = Selection(Subject.CHANGES, (), ())
+_MAX_OLDER: Final = 3
+
+
+def select_all_deletions(context: Context, wanted: HistoryFilter) -> Selection:
+    """What anybody has deleted in the namespace since the time."""
+    cascades = read_cascades(context.cluster, context.history, wanted.namespace)
+    matching = filter(wanted.matches_entry, cascades.deletions.values())
+    causes = [entry for entry in matching if not is_housekeeping(entry)]
+    records = find_approved_deletions(context.records, causes)
+    return Selection(
+        Subject.CHANGES, (), records, recorded=Recorded(wanted.namespace, cascades, causes)
+    )
 
 
 def select_recorded_by_name(context: Context, wanted: HistoryFilter) -> Selection | None:
-    """The latest deletion of the one name in `wanted`, or None if another source knows it better."""
+    """The latest deletion of the one name in `wanted`, with the namesakes that went with it.
+
+    None if another source knows it better.
+    """
     namespace = _find_namespace_to_read(context, wanted)
     if namespace is None:
         return None
@@ -57,183 +60,138 @@ def select_recorded_by_name(context: Context, wanted: HistoryFilter) -> Selectio
     if not named:
         return None
     last = named[-1]
-    causes = list_deleted_just_before(last, named)
-    if last.place.qualified_resource == "namespaces":
+    causes = list_namesakes(last, named)
+    has_several_kinds = any(cause.place != last.place for cause in causes)
+    records = []
+    if has_several_kinds:  # No single record covers them.
+        records = find_approved_deletions(context.records, causes)
+    elif last.place.qualified_resource == "namespaces":
         causes = list_deleted_just_before(last, cascades.roots)
+    if not (records or any(entry.always for entry in cascades.expand(causes))):
+        return None
     is_gone = not try_reading_live_objects(context.cluster, [last.place]).found[last.place]
-    if not any(each.always for each in cascades.expand(causes)):
-        return None
-    if wanted.names[0] != last.name and _has_better_source(
-        context, wanted, causes, is_gone=is_gone
-    ):
-        return None
-    if len({each.place.namespace for each in named}) > 1:
+    if wanted.names[0] != last.name:
+        if is_gone and last.name in context.history.read_undone():
+            return None  # It was deleted again, and that was not recorded.
+        if _has_later_update(context, wanted, last):
+            return None
+        if not has_several_kinds and _has_own_record(context.records, causes):
+            return None
+    if len({entry.place.namespace for entry in named}) > 1:
         raise CountersignError(
             f"{wanted.names[0]!a} was deleted in several namespaces. Choose one with -n NAMESPACE."
         )
-    context.terminal.print_line(
-        f"{last.username} deleted {last.place.display_name} at {format_time(last.at)}."
-    )
-    for older in [each for each in named[:-1] if each.place == last.place][-3:]:
-        context.terminal.print_line(
-            f"To restore it as it was deleted at {format_time(older.at)} instead, run: {get_program_name()} undo {older.name}"
-        )
-    selection = _add_cascades(context, _NOTHING, cascades, causes, namespace)
-    if is_gone:  # What an earlier undo restored has gone with it.
-        changes = [each._replace(undone=False) for each in selection.changes]
-        selection = selection._replace(changes=changes)
-    return selection
+    recorded = Recorded(namespace, cascades, causes, is_gone_again=is_gone)
+    notes = _describe_choice(named, causes)
+    return Selection(Subject.CHANGES, (), records, recorded=recorded, notes=notes)
 
 
 def _find_namespace_to_read(context: Context, wanted: HistoryFilter) -> str | None:
     """Returns "" for all namespaces, and None if the name can mean no such deletion."""
     first, slash, _ = wanted.names[0].partition("/")
-    if context.history.has_always_recorded(wanted.namespace or first):
+    name = f"{wanted.namespace}/{wanted.names[0]}".lstrip("/")
+    is_approved = "/" in name and any(record.display_name == name for record in context.records)
+    if is_approved or context.history.has_always_recorded(wanted.namespace or first):
         return wanted.namespace or first
     may_be_anywhere = not wanted.namespace and (slash or first.startswith("change-"))
     return "" if may_be_anywhere and context.history.has_always_recorded() else None
 
 
-def _has_better_source(
-    context: Context, wanted: HistoryFilter, causes: Sequence[HistoryEntry], *, is_gone: bool
-) -> bool:
-    last = causes[0]
+def _has_later_update(context: Context, wanted: HistoryFilter, last: HistoryEntry) -> bool:
+    """An object's name means its latest change, which may be an agent's update."""
     history = context.history
-    if is_gone and last.name in history.read_undone():
-        return True  # It was deleted again, and that was not recorded.
-    is_only_claims = all(each.place.qualified_resource == CLAIMS for each in causes)
-    for record in (each for each in context.records if each.target_uid == last.uid):
-        # Of several disks of one PVC name, the user has to choose (disks.py).
-        if record.includes(last) or (is_only_claims and record.kind is RecordKind.RELEASED):
-            return True
-    # An object's name means its latest change, which may be an agent's update.
     later = (each for each in history.listed_entries if each.at > last.at and each.place.namespace)
     updates = (each for each in later if each.operation == UPDATE and wanted.matches_entry(each))
     return any(not history.get_entry_label(each, LABEL_RUN) for each in updates)
 
 
-def add_recorded(context: Context, wanted: HistoryFilter, selection: Selection) -> Selection:
-    """Adds what the selected deletions caused, and what `-n`, `--by` and `--since` select together."""
+def _has_own_record(records: Sequence[DeletionRecord], causes: Sequence[HistoryEntry]) -> bool:
+    last = causes[0]
+    is_only_claims = all(cause.place.qualified_resource == CLAIMS for cause in causes)
+    for record in records:
+        # Of several disks of one PVC name, the user has to choose (disks.py).
+        is_disk = is_only_claims and record.kind is RecordKind.RELEASED
+        if record.target_uid == last.uid and (is_disk or record.includes(last)):
+            return True
+    return False
+
+
+def _describe_choice(named: Sequence[HistoryEntry], causes: Sequence[HistoryEntry]) -> list[str]:
+    """`named` has the oldest first."""
+    chosen = set(causes)
+    latest = {entry.place: entry for entry in named if entry in chosen}
+    notes = [
+        f"{entry.username} deleted {entry.place.display_name} at {format_time(entry.at)}."
+        for entry in latest.values()
+    ]
+    older = [entry for entry in named[:-1] if entry.place == named[-1].place]
+    notes += [
+        f"To restore it as it was deleted at {format_time(entry.at)} instead, run: {get_program_name()} undo {entry.name}"
+        for entry in older[-_MAX_OLDER:]
+    ]
+    return notes
+
+
+def find_recorded(context: Context, wanted: HistoryFilter, selection: Selection) -> Recorded | None:
+    """Adds to the causes the selected deletions, and what `-n`, `--by` and `--since` select."""
     selected = [each.entry for each in selection.changes if each.selected and each.entry.uid]
     # What the selected changes have both created and deleted does not return.
     created = {each.uid for each in selected if each.operation == CREATE}
     deleted = {each for each in selected if each.operation == DELETE and each.uid not in created}
-    namespaces = {each.place.effective_namespace for each in deleted}
-    namespace = wanted.namespace or (min(namespaces) if len(namespaces) == 1 else "")
-    if not (deleted or wanted.by) or not context.history.has_always_recorded(namespace):
-        return selection
-    cascades = read_cascades(context.cluster, context.history, namespace)
+    recorded = selection.recorded
+    if recorded is None:
+        namespaces = {each.place.effective_namespace for each in deleted}
+        namespace = wanted.namespace or (min(namespaces) if len(namespaces) == 1 else "")
+        if not (deleted or wanted.by) or not context.history.has_always_recorded(namespace):
+            return None
+        recorded = Recorded(namespace, read_cascades(context.cluster, context.history, namespace))
     by_whom = {(each.uid, each.username) for each in deleted}
-    deletions = cascades.deletions.values()
+    deletions = recorded.cascades.deletions.values()
     causes = [each for each in deletions if (each.uid, each.username) in by_whom]
-    matching = [each for each in deletions if each.always and wanted.matches_entry(each)]
     if wanted.by and wanted.namespace and wanted.since:
-        causes += matching
-    elif wanted.by and matching:
-        hint = f"The history has deletions by {wanted.by} that are selected only if you give both -n NAMESPACE and --since TIME. `{get_program_name()} undo` lists them."
-        context.terminal.print_line(style_yellow(hint))
-    if any(each.always for each in cascades.expand(causes)):
-        selection = _add_cascades(context, selection, cascades, causes, namespace)
-    return selection
+        causes += [each for each in deletions if each.always and wanted.matches_entry(each)]
+    if not any(each.always for each in recorded.cascades.expand(causes)):
+        return recorded
+    return recorded._replace(causes=list(dict.fromkeys([*recorded.causes, *causes])))
 
 
-def _add_cascades(
-    context: Context,
-    selection: Selection,
-    cascades: Cascades,
-    causes: Sequence[HistoryEntry],
-    namespace: str,
-) -> Selection:
-    # Only a deletion that is complete has been recorded completely.
-    unfinished = _wait_until_deleted(context, cascades.expand(causes))
-    cascades = read_cascades(context.cluster, context.history, namespace)
-    entries = cascades.expand(causes)
-    changes = _load_beside(context, selection.changes, cascades, causes)
-    holders = [each for each in entries if each.place.qualified_resource in (CLAIMS, "namespaces")]
-    gone = select_executed_entries(
-        context.cluster, [each for each in holders if each.place not in unfinished]
-    )
-    records = _wait_for_volume_records(context, gone)
-    partial = []
-    for deleted in (each for each in gone if not each.place.namespace):
-        claims = _find_unrecorded_claims(deleted, cascades, records)
-        known = {each.entry.place for each in changes if each.selected}
-        changes += [each for each in claims if each.entry.place not in known]
-        if claims or not _has_default_account(cascades.expand([deleted])):
-            partial.append(deleted.place.name)
-    if any(each.always for each in causes):
-        warning = "If a GitOps tool has pruned these objects, revert the commit first. Until the tool has fetched the revert, it prunes them again."
-        context.terminal.print_line(style_yellow(warning))
-    return selection._replace(
-        changes=rewind_uninstalled_records(changes),
-        partial_namespaces=partial,
-        unfinished={**selection.unfinished, **unfinished},
-    )
+def explain_unselected_deletions(wanted: HistoryFilter, recorded: Recorded) -> str:
+    """A sentence if `--by` matches deletions that it does not select alone, or else ""."""
+    if not wanted.by or (wanted.namespace and wanted.since):
+        return ""
+    deletions = recorded.cascades.deletions.values()
+    if not any(entry.always and wanted.matches_entry(entry) for entry in deletions):
+        return ""
+    return f"The history has deletions by {wanted.by} that are selected only if you give both -n NAMESPACE and --since TIME. `{get_program_name()} undo` lists them."
 
 
-def _load_beside(
-    context: Context,
-    loaded: Sequence[RecordedChange],
-    cascades: Cascades,
-    causes: Sequence[HistoryEntry],
-) -> list[RecordedChange]:
-    """`loaded`, and the deletions of these cascades. Each change counts once."""
-    changes = {(each.entry.name, each.entry.place): each for each in loaded}
-    for change in load_cascades(context.history, cascades, causes):
+def add_cascades(context: Context, selection: Selection, recorded: Recorded) -> Selection:
+    """Adds the causes and their effects, once they are complete. Each change counts once."""
+    changes = {(each.entry.name, each.entry.place): each for each in selection.changes}
+    for change in load_cascades(context.history, recorded.cascades, recorded.causes):
         key = (change.entry.name, change.entry.place)
         if not (key in changes and changes[key].selected):
-            changes[key] = change
-    return list(changes.values())
+            changes[key] = change._replace(undone=change.undone and not recorded.is_gone_again)
+    return selection._replace(changes=list(changes.values()), recorded=recorded)
 
 
-def _wait_until_deleted(
-    context: Context, entries: Sequence[HistoryEntry]
-) -> Mapping[ObjectLocation, str]:
-    """Returns the objects that stay terminating, or whose namespace does, each with the error."""
-    remains: dict[str, JsonObject] = {each.uid: {} for each in entries}
-
-    def is_complete() -> bool:
-        places = [each.place for each in entries if each.uid in remains]
-        live = filter(None, try_reading_live_objects(context.cluster, places).found.values())
-        ending = [each for each in live if is_terminating(each) and get_uid(each) in remains]
-        remains.clear()
-        remains.update({get_uid(each): each for each in ending})
-        return not remains
-
-    try:
-        wait_until(
-            context.terminal,
-            is_complete,
-            "the deletion is complete",
-            "Remove what blocks it, such as a finalizer. Then run the same command again.",
-            lambda: explain_blocked_deletions(context.cluster, remains.values()),
-        )
-    except CountersignError as error:
-        entries = [*entries, *context.history.listed_entries]
-        stuck = (each for each in entries if remains.keys() & {each.uid, each.namespace_uid})
-        return {each.place: str(error) for each in stuck}
-    return {}
-
-
-def _wait_for_volume_records(
-    context: Context, gone: Sequence[HistoryEntry]
-) -> Sequence[DeletionRecord]:
-    """The operator writes a volume's record some seconds after its PVC is gone. Returns all records."""
-    uids = {each.uid for each in gone}
-    records = list(context.records)
-
-    def have_records() -> bool:
-        volumes = list_retained_volumes(context.cluster).values()
-        retentions = filter(None, map(read_advance_retention, volumes))
-        claims = {each.uid for each in retentions if uids & {each.uid, each.namespace_uid}}
-        records[:] = list_deletion_records(context.cluster)
-        return claims <= {each.uid for record in records for each in record.volumes}
-
-    if gone:
-        what = "the operator has seen the released volumes"
-        remedy = "Check that Countersign's operator is running. Then run the same command again."
-        wait_until(context.terminal, have_records, what, remedy)
-    return records
+def add_unrecorded_claims(
+    selection: Selection,
+    cascades: Cascades,
+    namespaces: Sequence[HistoryEntry],
+    records: Sequence[DeletionRecord],
+) -> Selection:
+    """Adds the PVCs that the history lacks of these deleted namespaces, and notes such gaps."""
+    changes = list(selection.changes)
+    known = {change.entry.place for change in changes if change.selected}
+    partial = []
+    for namespace in namespaces:
+        claims = _find_unrecorded_claims(namespace, cascades, records)
+        changes += [claim for claim in claims if claim.entry.place not in known]
+        known.update(claim.entry.place for claim in claims)
+        if claims or not _has_default_account(cascades.expand([namespace])):
+            partial.append(namespace.place.name)
+    return selection._replace(changes=changes, partial_namespaces=partial)
 
 
 def _find_unrecorded_claims(

@@ -6,7 +6,8 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 
 
@@ -18,6 +19,17 @@ class Subject(Enum):
     """The one deletion in `Selection.records`."""
     DISKS = auto()
     """Volumes that `retainVolumes: Always` has retained, without the objects that used them."""
+
+
+class Recorded(NamedTuple):
+    """The deletions in a namespace, or in all if it is "", and those that the user means."""
+
+    namespace: str
+    cascades: Cascades
+    causes: Sequence[HistoryEntry] = ()
+    """Each is restored with all that it caused."""
+    is_gone_again: bool = False
+    """Whether what an earlier undo restored of them has been deleted with the named object."""
 
 
 class Selection(NamedTuple):
@@ -33,6 +45,12 @@ class Selection(NamedTuple):
     """The users of whose selected changes the history may have evicted a part."""
     partial_namespaces: Sequence[str] = ()
     """The deleted namespaces of whose contents the history has missed a part."""
+
+    recorded: Recorded | None = None
+    """None if the selection did not need the entries of `recordDeletions: Always`."""
+    notes: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+    """These two say how the arguments were understood, before anything is awaited."""
 
     @property
     def has_always_recorded(self) -> bool:

@@ -1,0 +1,46 @@
+"""Asks which disk is meant, if several have had one PVC name."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+
+from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import NoTerminalError, Terminal
+from countersign.features.undo.cli.read.claims import get_release_time
+from countersign.features.undo.cli.select.disks import Disk, check_has_own_record
+from countersign.kube.document import get_string
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import parse_optional_time
+from countersign.presentation.change_requests import format_short_duration
+
+
+def choose_disk(
+    terminal: Terminal, disks: Sequence[Disk], command: str, now: datetime, *, may_ask: bool
+) -> Disk:
+    """Ask which of the disks of one PVC name is meant. Raises CountersignError."""
+    if len(disks) == 1:
+        return disks[0]
+    terminal.print_line(
+        f"{len(disks)} disks have belonged to a PVC named {disks[0].claim}. The newest may be an empty one that a tool created."
+    )
+    terminal.print_table(
+        ("VOLUME", "SIZE", "CREATED", "PVC DELETED"), [_build_row(each, now) for each in disks]
+    )
+    answer = ""
+    if may_ask:
+        with suppress(NoTerminalError):
+            answer = terminal.prompt("Which one? Type the name of its volume: ")
+    chosen = next((each for each in disks if each.name == answer), None)
+    if chosen is None:
+        raise CountersignError(
+            f"Nothing was changed. To choose a disk, run: {get_program_name()} {command} VOLUME"
+        )
+    check_has_own_record(chosen, command)
+    return chosen
+
+
+def _build_row(disk: Disk, now: datetime) -> tuple[str, str, str, str]:
+    created = parse_optional_time(get_string(disk.volume, "metadata", "creationTimestamp"))
+    deleted = get_release_time(disk.volume) or disk.record.approved
+    age = f"{format_short_duration(now - created)} ago" if created else "unknown"
+    return disk.name, disk.size, age, f"{format_short_duration(now - deleted)} ago"

@@ -1,0 +1,108 @@
+"""Waits until a deletion is complete, because only then has all of it been recorded.
+
+The functions raise CountersignError.
+"""
+
+from collections.abc import Mapping, Sequence
+
+from countersign.api.advance_retention import read_advance_retention
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.dialog import wait_until
+from countersign.features.undo.cli.read.blockers import (
+    explain_blocked_deletions,
+    list_blocking_pods,
+)
+from countersign.features.undo.cli.read.live import (
+    get_existing_objects,
+    list_retained_volumes,
+    read_live_objects,
+    try_reading_live_objects,
+)
+from countersign.features.undo.cli.read.records import (
+    DeletionRecord,
+    RecordKind,
+    list_deletion_records,
+    read_targets,
+)
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.kube.document import JsonObject, get_owner_uids, get_uid, is_terminating
+from countersign.kube.errors import CountersignError
+
+
+def wait_for_record(context: Context, record: DeletionRecord) -> None:
+    cluster = context.cluster
+    places = [each.entry.place for each in record.unpack_claims()]
+    if record.target.qualified_resource == CLAIMS and record.kind is not RecordKind.RELEASED:
+        for place, claim in read_live_objects(cluster, places).items():
+            if is_terminating(claim) and (pods := list_blocking_pods(cluster, place)):
+                raise CountersignError(
+                    f"PVC {place.namespaced_name} is terminating, but pod {pods[0]} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
+                    "At a convenient time, scale that pod's workload to zero, then run the same command again."
+                )
+
+    def list_remains() -> list[JsonObject]:
+        found = read_targets(cluster, [record])
+        found += get_existing_objects(cluster, "namespaces", record.namespaces)
+        found += filter(None, read_live_objects(cluster, places).values())
+        # The garbage collector is about to delete a PVC whose owner is gone.
+        gone = {record.target_uid} - set(map(get_uid, found))
+        return [each for each in found if is_terminating(each) or gone & get_owner_uids(each)]
+
+    wait_until(
+        context.terminal,
+        lambda: not list_remains(),
+        f"the deletion of {record.target_description} is complete",
+        "Remove what blocks the deletion, such as a finalizer. Then run the same command again.",
+        lambda: explain_blocked_deletions(cluster, list_remains()),
+    )
+
+
+def wait_for_entries(
+    context: Context, entries: Sequence[HistoryEntry]
+) -> Mapping[ObjectLocation, str]:
+    """Returns the objects that stay terminating, or whose namespace does, each with the error."""
+    remains: dict[str, JsonObject] = {each.uid: {} for each in entries}
+
+    def is_complete() -> bool:
+        places = [each.place for each in entries if each.uid in remains]
+        live = filter(None, try_reading_live_objects(context.cluster, places).found.values())
+        ending = [each for each in live if is_terminating(each) and get_uid(each) in remains]
+        remains.clear()
+        remains.update({get_uid(each): each for each in ending})
+        return not remains
+
+    try:
+        wait_until(
+            context.terminal,
+            is_complete,
+            "the deletion is complete",
+            "Remove what blocks it, such as a finalizer. Then run the same command again.",
+            lambda: explain_blocked_deletions(context.cluster, remains.values()),
+        )
+    except CountersignError as error:
+        entries = [*entries, *context.history.listed_entries]
+        stuck = (each for each in entries if remains.keys() & {each.uid, each.namespace_uid})
+        return {each.place: str(error) for each in stuck}
+    return {}
+
+
+def wait_for_volume_records(
+    context: Context, gone: Sequence[HistoryEntry]
+) -> Sequence[DeletionRecord]:
+    """The operator writes a volume's record some seconds after its PVC is gone. Returns all records."""
+    uids = {each.uid for each in gone}
+    records = list(context.records)
+
+    def have_records() -> bool:
+        volumes = list_retained_volumes(context.cluster).values()
+        retentions = filter(None, map(read_advance_retention, volumes))
+        claims = {each.uid for each in retentions if uids & {each.uid, each.namespace_uid}}
+        records[:] = list_deletion_records(context.cluster)
+        return claims <= {each.uid for record in records for each in record.volumes}
+
+    if gone:
+        what = "the operator has seen the released volumes"
+        remedy = "Check that Countersign's operator is running. Then run the same command again."
+        wait_until(context.terminal, have_records, what, remedy)
+    return records
