@@ -129,6 +129,16 @@ def erase_secret(story):
     return replica.ask(request, rules=True)
 
 
+def lift_pod_security(story):
+    story.add_namespace("shop", labels={"pod-security.kubernetes.io/enforce": "restricted"})
+    before = story.world.get("namespaces", "shop")
+    after = {**before, "metadata": {**before["metadata"], "labels": {}}}
+    request = story.world.build_admission_request(
+        KIRO_USER, Operation.UPDATE, "namespaces", "shop", old=before, new=after
+    )
+    return story.main.ask(request, rules=True)
+
+
 def build_keys(key):
     return [{"name": "new", "publicKey": key.public_key}]
 
@@ -229,6 +239,7 @@ CASES = [
         ["Grants access"],
     ),
     (erase_secret, "Delete or empty Secret payments/web", ["Irreversible"]),
+    (lift_pod_security, "Change the Pod Security level of namespace shop", ["May expose nodes"]),
     (
         change_object("gitrepositories", {}, {"ref": {"branch": "other"}}),
         "Change what Flux deploys from GitRepository payments/web",

@@ -10,7 +10,15 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from countersign.agent_rules import accounts, cloud, deployers, permissions, pods, secrets
+from countersign.agent_rules import (
+    accounts,
+    cloud,
+    deployers,
+    permissions,
+    pod_security,
+    pods,
+    secrets,
+)
 from countersign.agent_rules.accounts import (
     ASK_SPONSOR_TO_APPLY,
     KEEP_ACCOUNT_HINT,
@@ -231,6 +239,13 @@ _AGENT_RULES: Final = (
         [ResourceRule("", _VOLUMES, _CREATE)],
         f"Agents may not create PersistentVolumes on a node's own file system (hostPath, local). {ASK_SPONSOR_TO_APPLY}",
         NEW.has_field("spec.hostPath") | NEW.has_field("spec.local"),
+    ),
+    AgentRule(
+        "PodSecurity",
+        build_rules_for_kinds([NAMESPACES], _UPDATE),
+        f"Changing the Pod Security level that a namespace enforces requires approval, which Countersign cannot request now. {_ASK_SPONSOR}",
+        pod_security.CHANGES_ENFORCEMENT,
+        pod_security.evaluate_label_change,
     ),
     AgentRule(
         "Kubelet",

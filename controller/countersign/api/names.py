@@ -125,12 +125,15 @@ MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
 """The URL of the documentation, or its path in the checkout if this tree is not published."""
 
 AccessAction: TypeAlias = Literal[
-    "annotate", "change", "erase", "exec", "login", "resume", "run", "token"
+    "annotate", "change", "erase", "exec", "login", "relabel", "resume", "run", "token"
 ]
 """What an agent rule allows with approval. It ends the target's resource, as in `pods/exec`."""
 
 CLOUD_LOGIN_RESOURCE: Final = "serviceaccounts/login"
 """The target's resource in a change request for tokens of a cloud account."""
+
+POD_SECURITY_RESOURCE: Final = "namespaces/relabel"
+"""The target's resource in a change request for a namespace's Pod Security labels."""
 
 AGENT_RULES_PATH: Final = "/rules"
 """The webhook's URL path for requests that match an agent rule (agent_rules/table.py)."""

@@ -22,7 +22,13 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api import sentences
-from countersign.api.names import ANNOTATION_REASON, API_VERSION, GROUP, MANUAL
+from countersign.api.names import (
+    ANNOTATION_REASON,
+    API_VERSION,
+    GROUP,
+    MANUAL,
+    POD_SECURITY_RESOURCE,
+)
 from countersign.api.outcomes import SHARED_AGENT_NOTE
 from countersign.api.protected_kinds import KINDS, get_affected_namespace
 from countersign.api.types import ChangeRequest, Lockdown, Target
@@ -204,6 +210,8 @@ class _PendingDenial:
         if request.target.resource == "namespaces" and request.operation == "UPDATE":
             left = format_truncated_list(request.environments, _MAX_NAMES_LISTED)
             needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
+        if request.target.resource == POD_SECURITY_RESOURCE:
+            needs += " If you keep the namespace's Pod Security labels, the rest of your change needs no approval."
         if request.is_triggered_deletion:
             needs += f" A label or annotation in this update counts as a deletion: {''.join(request.change.lines[:1])} Without it, the rest needs no approval."
         if self.previous_outcome:
@@ -472,6 +480,8 @@ def deny_on_internal_error(message: str) -> AdmissionAnswer:
 
 
 def _format_kind_and_name(target: Target) -> str:
+    if target.resource == POD_SECURITY_RESOURCE:
+        return f'the Pod Security labels of namespace "{target.name}"'
     kind = target.resource
     if row := KINDS.get(target.kind):
         kind = _KIND_NAMES.get(row.display_name, row.display_name)

@@ -36,6 +36,7 @@ class RequestKind(Enum):
     GET_TOKEN = auto()
     RUN_WORKLOAD = auto()
     ERASE_SECRET = auto()
+    CHANGE_POD_SECURITY = auto()
     CHANGE_SOURCE = auto()
     RESUME_SYNC = auto()
     TURN_ON_PRUNING = auto()
@@ -51,6 +52,7 @@ _ACTIONS: Final[dict[AccessAction, RequestKind]] = {
     "token": RequestKind.GET_TOKEN,
     "run": RequestKind.RUN_WORKLOAD,
     "erase": RequestKind.ERASE_SECRET,
+    "relabel": RequestKind.CHANGE_POD_SECURITY,
     "change": RequestKind.CHANGE_SOURCE,
     "resume": RequestKind.RESUME_SYNC,
     "login": RequestKind.CLOUD_LOGIN,

@@ -66,7 +66,9 @@ class TargetView(NamedTuple):
 
     @property
     def full_name(self) -> str:
-        return f"{self.namespace}/{self.name}" if self.namespace else self.name
+        if self.is_namespace or not self.namespace:
+            return self.name
+        return f"{self.namespace}/{self.name}"
 
 
 class RequesterView(NamedTuple):

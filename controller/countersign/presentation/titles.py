@@ -26,6 +26,7 @@ _TITLES: Final = {
     RequestKind.GET_TOKEN: "Get a token of ServiceAccount",
     RequestKind.RUN_WORKLOAD: "Run {kind}",
     RequestKind.ERASE_SECRET: "Delete or empty Secret",
+    RequestKind.CHANGE_POD_SECURITY: "Change the Pod Security level of namespace",
     RequestKind.CHANGE_SOURCE: "Change what Flux deploys from {kind}",
     RequestKind.RESUME_SYNC: "Resume the sync of {kind}",
     RequestKind.TURN_ON_PRUNING: "Turn on pruning for {kind}",

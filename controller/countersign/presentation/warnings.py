@@ -52,6 +52,7 @@ _FIXED_WARNINGS: Final = {
 }
 _ACCESS_HEADLINES: Final = {
     RequestKind.ERASE_SECRET: "Irreversible",
+    RequestKind.CHANGE_POD_SECURITY: "May expose nodes",
     RequestKind.RESUME_SYNC: "May delete objects",
     RequestKind.TURN_ON_PRUNING: "May delete objects",
 }

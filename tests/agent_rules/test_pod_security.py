@@ -1,0 +1,88 @@
+"""An agent needs approval to change the Pod Security level that a namespace enforces."""
+
+import pytest
+
+from countersign.agent_rules.pod_security import evaluate_label_change
+from countersign.agent_rules.rule import RuleContext
+from countersign.decision.request import Operation, Request, UserInfo
+from tests.policies._cluster import AGENT_LABELS, AGENTS_ONLY, ALICE, DEFAULT, KIRO
+from tests.support.admission import SimulatedRequest, collect_denials, list_called_rule_webhooks
+from tests.support.agent_rules import REQUIRES_APPROVAL_PREFIX
+from tests.support.objects import build_snapshot
+
+LEVEL = "pod-security.kubernetes.io/enforce"
+VERSION = "pod-security.kubernetes.io/enforce-version"
+RESTRICTED = {LEVEL: "restricted"}
+PINNED = {**RESTRICTED, VERSION: "v1.33"}
+
+
+def build_namespace(labels):
+    return {"metadata": {"name": "payments", "uid": "u1", "labels": labels}}
+
+
+def build_update(old, new, *, by=KIRO):
+    after = build_namespace({**new, **AGENT_LABELS})
+    return SimulatedRequest(
+        by,
+        "UPDATE",
+        "namespaces",
+        after,
+        build_namespace(old),
+        namespace="payments",
+        name="payments",
+    )
+
+
+def evaluate(old, new):
+    about = ("", "v1", "namespaces", "", "payments", "payments", UserInfo(KIRO))
+    documents = (build_namespace(new), build_namespace(old))
+    request = Request("1", Operation.UPDATE, *about, *documents, dry_run=False)
+    return evaluate_label_change(RuleContext(request, None, build_snapshot(DEFAULT), None))
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (RESTRICTED, {LEVEL: "privileged"}),
+        (RESTRICTED, {}),
+        (RESTRICTED, {**RESTRICTED, VERSION: "v1.0"}),
+        (PINNED, {**RESTRICTED, VERSION: "v1.0"}),
+        (PINNED, RESTRICTED),
+        ({VERSION: "v1.33"}, {}),
+    ],
+)
+def test_changing_or_removing_an_enforced_level_or_its_version_requires_approval(old, new):
+    [said] = collect_denials(AGENTS_ONLY, build_update(old, new))
+    assert said.startswith(f"{REQUIRES_APPROVAL_PREFIX} With a lower level")
+
+
+@pytest.mark.parametrize(
+    "update",
+    [
+        build_update({}, PINNED),
+        build_update(PINNED, {**PINNED, "team": "shop"}),
+        build_update({**PINNED, "pod-security.kubernetes.io/warn": "restricted"}, PINNED),
+        build_update(RESTRICTED, {}, by=ALICE),
+    ],
+)
+def test_first_labels_other_labels_and_peoples_changes_do_not_reach_the_webhook(update):
+    assert list_called_rule_webhooks(AGENTS_ONLY, update) == []
+    assert collect_denials(AGENTS_ONLY, update) == []
+
+
+def test_approval_covers_the_old_and_new_values_and_no_other_label():
+    baseline = evaluate(RESTRICTED, {LEVEL: "baseline"})
+    assert evaluate(RESTRICTED, {LEVEL: "baseline", "team": "shop"}) == baseline
+    assert evaluate(RESTRICTED, {LEVEL: "privileged"}).digests.new != baseline.digests.new
+    assert evaluate(PINNED, {LEVEL: "baseline"}).digests.new != baseline.digests.new
+    assert baseline.digests.lines[1:] == (f'metadata.labels."{LEVEL}": "restricted" -> "baseline"',)
+
+
+def test_hash_of_a_request_to_remove_the_level_matches_the_known_test_vector():
+    """Never change this digest, because existing signatures cannot be migrated."""
+    access = evaluate(RESTRICTED, {})
+    assert (access.target.resource, access.target.uid) == ("namespaces/relabel", "u1")
+    assert (
+        access.digests.new
+        == "sha256:4d33a159cb6206b5b708ad7d97416408983525fdab2862c94632880027962a06"
+    )
