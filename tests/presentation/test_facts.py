@@ -328,3 +328,18 @@ def test_long_list_of_reviewers_is_truncated_with_a_note():
     ]
     assert eligible.endswith(", person-18, person-19, and more")
     assert join_truncated(["bob", "carol"], 2) == "bob, carol"
+
+
+def test_review_of_a_namespace_names_its_databases_first():
+    kind = "postgresqls.acid.zalan.do"
+    status = build_reviewed_status(objectNames={kind: ["db"]})
+    request = make_deletion({**status, "impact": {"statefulsets": 1, kind: 1}}, losses=Losses(0, 0))
+    assert "1 PostgreSQL cluster, 1 StatefulSet" in read_facts(request)["Deletes"]
+    assert ("PostgreSQL cluster", "db", "1") in list_deleted_resources_for_table(request)
+
+
+def test_sponsor_who_is_stored_by_name_and_username_is_shown_once():
+    request = make_deletion(build_reviewed_status())
+    requester = request.requester._replace(sponsors=("alice", "alice@example.com", "bob"))
+    shown = read_facts(request._replace(requester=requester))["Requester"]
+    assert shown.endswith("sponsored by alice@example.com, bob")

@@ -11,6 +11,7 @@ The API server's match conditions ignore only the case of the letters A to Z.
 """
 
 import unicodedata
+from collections.abc import Sequence
 
 
 def casefold_username(username: str) -> str:
@@ -20,3 +21,9 @@ def casefold_username(username: str) -> str:
     stay different.
     """
     return unicodedata.normalize("NFC", unicodedata.normalize("NFD", username).casefold())
+
+
+def omit_short_names(names: Sequence[str]) -> list[str]:
+    """For display: leave out `alice` beside `alice@example.com`, which would look like two people."""
+    short = {name.partition("@")[0] for name in names if "@" in name}
+    return [name for name in names if name not in short]

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.status_types import Loss, LossKind
 from countersign.presentation.recoverability import are_secrets_restorable, format_size
-from countersign.presentation.request_view import ContentsView, RequestView
+from countersign.presentation.request_view import ContentsView, RequestView, TargetView
 from countersign.presentation.text import format_count
 from countersign.presentation.titles import KIND_NAMES, format_kind
 
@@ -24,11 +24,12 @@ class ResourceRow(NamedTuple):
 
 
 def list_namespace_contents(change_request: RequestView) -> list[ContentsView]:
-    """What a namespace contains, workloads first, without what every namespace has."""
+    """What a namespace contains, without what every namespace has.
+
+    Custom resources, such as databases, come first, and then workloads.
+    """
     found = []
-    for each in sorted(
-        change_request.contents, key=lambda each: _ORDER.get(each.resource, len(_ORDER))
-    ):
+    for each in sorted(change_request.contents, key=lambda each: _ORDER.get(each.resource, -1)):
         is_config = each.resource == "configmaps"
         names = tuple(name for name in each.names if not (is_config and name in _CA_BUNDLES))
         if total := each.total - len(each.names) + len(names):
@@ -42,7 +43,7 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
         kind = format_kind(change_request.target)
         return "1 object" if kind == change_request.target.resource else f"1 {kind}"
     return ", ".join(
-        format_count(each.total, _KINDS.get(each.resource, each.resource))
+        format_count(each.total, _format_resource(each.resource))
         for each in list_namespace_contents(change_request)
         if not (skip_pvcs and each.resource == "persistentvolumeclaims")
     )
@@ -95,12 +96,18 @@ def list_deleted_resources_for_table(change_request: RequestView) -> list[Resour
         if not (has_claims and each.resource == "persistentvolumeclaims"):
             more = each.total - len(each.names)
             names = ", ".join(each.names) + (f" and {more} more" if more > 0 and each.names else "")
-            rows.append(
-                ResourceRow(_KINDS.get(each.resource, each.resource), names, str(each.total))
-            )
+            rows.append(ResourceRow(_format_resource(each.resource), names, str(each.total)))
     if used := ", ".join(change_request.review.secrets):
         rows.append(ResourceRow("Secret", f"workloads use {used}", ""))
     return rows
+
+
+def _format_resource(resource: str) -> str:
+    """`status.impact` names a built-in kind by its resource, and others as `RESOURCE.GROUP`."""
+    if resource in _KINDS:
+        return _KINDS[resource]
+    plural, _, group = resource.partition(".")
+    return format_kind(TargetView(group, plural, "", "", ""))
 
 
 def _describe_lost_resource(loss: Loss) -> ResourceRow:

@@ -14,6 +14,7 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, UsageState
+from countersign.api.usernames import omit_short_names
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
@@ -197,7 +198,7 @@ def format_requester(change_request: RequestView) -> str:
     """Such as "Agent kiro, sponsored by alice"."""
     requester = change_request.requester
     who = f"Agent {requester.short_name}" if requester.agents else requester.username
-    sponsors = format_truncated_list(requester.sponsors, 3)
+    sponsors = format_truncated_list(omit_short_names(requester.sponsors), 3)
     if sponsors:
         who += f", sponsored by {sponsors}"
     if change_request.is_from_shared_agent:
@@ -218,11 +219,16 @@ def describe_requester_reason(change_request: RequestView) -> Fact:
 
 
 def describe_denied_workaround_attempts(requests: list[RequestView]) -> Fact:
-    """What the agent was denied because these are pending. It needs no approval of its own."""
+    """What the agent was denied because these are pending. It needs no approval of its own.
+
+    The agent's other requests in the namespace may block it too, and a review does not know them.
+    """
     tried = [line for each in requests if each.is_pending for line in each.also_tried]
-    return Fact(
-        ALSO_TRIED, [(Alert("Allowed once you approve:"), f" {', '.join(tried)}")] if tried else []
-    )
+    if not tried:
+        return Fact(ALSO_TRIED, [])
+    effect = Alert("Your approval allows that too,")
+    condition = " unless another pending, rejected or withdrawn request still blocks it."
+    return Fact(ALSO_TRIED, [(f"{', '.join(tried)}. ", effect, condition)])
 
 
 def describe_how_to_undo(change_request: RequestView, now: datetime) -> list[str]:

@@ -126,3 +126,14 @@ def test_small_phone_wraps_no_navigation_link_and_shows_the_outcome(site, dora):
     dora.page.get_by_role("link", name="Delete namespace payments").scroll_into_view_if_needed()
     expect(dora.page.get_by_text("Rejected", exact=True)).to_be_in_viewport(ratio=1)
     assert dora.page.evaluate("document.documentElement.scrollWidth") == 320
+
+
+def test_long_names_do_not_break_a_kinds_name_in_two(site, person):
+    page = sign_in(site, person({"viewport": {"width": 700, "height": 800}})).page
+    names = [letter * 60 for letter in "abcde"]
+    status = {"impact": {"statefulsets": 5}, "review": {"objectNames": {"statefulsets": names}}}
+    page.goto(f"{URL}/requests/{site.add_deletion_request('payments', status=status)}")
+    lines = page.get_by_role("cell", name="StatefulSet", exact=True).evaluate(
+        "cell => { const text = new Range(); text.selectNodeContents(cell); return text.getClientRects().length }"
+    )
+    assert lines == 1

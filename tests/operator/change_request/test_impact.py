@@ -10,6 +10,7 @@ from countersign.api.sentences import render_deletion_loss_lines
 from countersign.api.status_types import LossList
 from countersign.api.types import Target
 from countersign.cache.live_read import ApiLiveReader
+from countersign.kube.api import ApiError
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from tests.support.world import InMemoryCluster, MemoryApi
 
@@ -56,6 +57,19 @@ async def test_deletion_impact_counts_the_recreatable_objects_of_a_namespace(wor
         )
         == {}
     )
+
+
+async def test_namespaces_data_owners_are_counted_unless_they_cannot_be_listed(world):
+    for namespace in ("payments", "shop"):
+        world.create("helmreleases", "db", namespace=namespace)
+        world.create("applications", "web", namespace=namespace)
+    api = MemoryApi(world=world)
+    applications = "/apis/argoproj.io/v1/namespaces/payments/applications"
+    api.failing["GET", applications] = ApiError(403, "forbidden")
+    analyzer = ImpactAnalyzer(api, ApiLiveReader(api, world.snapshot))
+    assert await analyzer.count_contained_objects(PAYMENTS) == {
+        "helmreleases.helm.toolkit.fluxcd.io": 1
+    }
 
 
 async def test_impact_of_deleting_a_namespace_lists_its_pvcs_and_load_balancers(world):

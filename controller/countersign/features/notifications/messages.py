@@ -10,6 +10,7 @@ from typing import Final
 from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import SCALABLE_KINDS, SERVICES
 from countersign.api.types import Approval, ChangeRequest
+from countersign.api.usernames import omit_short_names
 from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import Address
 from countersign.kube.document import JsonObject
@@ -63,7 +64,8 @@ def build_request_notification(
         )
     requester = request.requester
     who = " and ".join(requester.agents) or requester.username
-    sponsors = f", sponsored by {' and '.join(requester.sponsors)}," if requester.sponsors else ""
+    people = " and ".join(omit_short_names(requester.sponsors))
+    sponsors = f", sponsored by {people}," if people else ""
     lines = [
         *_format_request_details(_list_facts(view, now)),
         escape_markup(f"{who}{sponsors} requested it."),

@@ -14,6 +14,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final, TypeVar
 
+from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, PERSON_PREFIX
 from countersign.api.outcomes import UsageState
 from countersign.api.protected_kinds import (
@@ -28,10 +29,11 @@ from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, parse_volume
 from countersign.api.status_types import Loss, LossKind, LossList
 from countersign.api.types import UNCOUNTABLE_LOSSES, ChangeRequest, ProtectFrom, Target
+from countersign.cache.discovery import discover_namespaced_kinds
 from countersign.cache.views import LiveReader
 from countersign.decision.own_work import get_creator
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import METADATA_ONLY, Api
+from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import (
     Json,
     JsonObject,
@@ -122,7 +124,29 @@ class ImpactAnalyzer:
                 for kind, root in _COUNTED_KINDS.items()
             )
         )
-        return {kind: count for kind, count in zip(_COUNTED_KINDS, counts, strict=True) if count}
+        by_kind = dict(zip(_COUNTED_KINDS, counts, strict=True))
+        for kind, page in (await self._list_data_owners(target.name)).items():
+            by_kind[kind] = _count_items(page)
+        return {kind: count for kind, count in by_kind.items() if count}
+
+    async def _list_data_owners(self, namespace: str) -> Mapping[str, JsonObject]:
+        """The first page of each installed kind that owns data, by `RESOURCE.GROUP`.
+
+        A kind that cannot be listed is left out, so that a broken operator blocks no review.
+        """
+        served = await discover_namespaced_kinds(self._api, DATA_OWNERS, timeout=_TIMEOUT_SECONDS)
+        pages = {}
+        for kind, root in served.paths.items():
+            try:
+                pages[str(kind)] = await self._api.get(
+                    f"{root}/namespaces/{namespace}/{kind.resource}",
+                    query={"limit": str(_MAX_OBJECT_NAMES)},
+                    accept=METADATA_ONLY,
+                    timeout=_TIMEOUT_SECONDS,
+                )
+            except ApiError as error:
+                _log.warning("listing the %s of %s failed: %s", kind, namespace, error)
+        return pages
 
     async def describe_permanent_data_losses(self, target: Target) -> LossList:
         """Describe the data that would be permanently lost, by name and size.
@@ -293,6 +317,8 @@ class ImpactAnalyzer:
                 accept=METADATA_ONLY,
             )
             names[resource] = [get_name(each) for each in get_list(page, "items")]
+        for resource, page in (await self._list_data_owners(namespace)).items():
+            names[resource] = [get_name(owner) for owner in get_list(page, "items")]
         return {resource: found[:_MAX_OBJECT_NAMES] for resource, found in names.items() if found}
 
     async def _determine_if_target_is_in_use(
@@ -366,9 +392,7 @@ class ImpactAnalyzer:
         )
 
     async def _count_objects(self, path: str) -> int:
-        page = await self._api.get(path, query={"limit": "1"}, accept=METADATA_ONLY)
-        remaining = get_mapping(page, "metadata").get("remainingItemCount")
-        return len(get_list(page, "items")) + (remaining if isinstance(remaining, int) else 0)
+        return _count_items(await self._api.get(path, query={"limit": "1"}, accept=METADATA_ONLY))
 
     async def _describe_largest_data_losses(
         self, collection_path: str, build_loss: Callable[[JsonObject], _Loss | None]
@@ -401,6 +425,11 @@ class ImpactAnalyzer:
         except CannotDecideError:
             return loss
         return loss._replace(is_disk_retained=_has_retain_reclaim_policy(found or {}))
+
+
+def _count_items(page: JsonObject) -> int:
+    remaining = get_mapping(page, "metadata").get("remainingItemCount")
+    return len(get_list(page, "items")) + (remaining if isinstance(remaining, int) else 0)
 
 
 def _get_namespace_of_pods_using_target(target: Target, live_object: JsonObject) -> str:

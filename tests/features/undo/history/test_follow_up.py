@@ -40,9 +40,8 @@ def test_denial_of_a_workaround_names_the_pending_change_request_and_is_shown_to
     )
     for facts in (list_key_facts_for_reviewer(request, now), describe_batch([request], now).shared):
         assert any(
-            each.sentence.startswith(
-                "Also tried: Allowed once you approve: delete configmaps/settings"
-            )
+            each.sentence.startswith("Also tried: delete configmaps/settings")
+            and "unless another pending, rejected or withdrawn request" in each.sentence
             for each in facts
         )
     kept.story.sign(waits)
