@@ -143,7 +143,12 @@ def protect_command(arguments: Sequence[str]) -> int:
         Terminal().print_line(
             f"This environment will require {_DEFAULT_REQUIRED} approvals, the default of `protect`. To change that, add --required NUMBER."
         )
-    return apply_or_print_manifests(options, [document], replace=True)
+    status = apply_or_print_manifests(options, [document], replace=True)
+    from countersign.cli.commands.protect_summary import describe_settings_in_force  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+
+    for line in describe_settings_in_force(cluster, get_name(document)):
+        Terminal().print_line(line)
+    return status
 
 
 def parse_label_selector(selector: str) -> Mapping[str, str]:

@@ -1,0 +1,92 @@
+"""Tells the user of `protect` which settings now apply to the namespaces.
+
+A namespace can be in several environments, and the strictest value of each setting applies. So the
+result can differ from what the command's options say.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from countersign.api.names import GROUP
+from countersign.api.types import Mode, ProtectedEnvironment
+from countersign.api.v1alpha1 import parse_environment, parse_namespace
+from countersign.cli.kubectl import KubectlClient, list_if_allowed
+from countersign.kube.durations import render_duration
+from countersign.kube.words import format_truncated_list
+
+_MAX_NAMES_LISTED: Final = 5
+
+
+def describe_settings_in_force(cluster: KubectlClient, environment_name: str) -> Iterator[str]:
+    """Yields one block for each set of namespaces that are in the same environments.
+
+    Raises CountersignError.
+    """
+    documents = list_if_allowed(cluster, f"protectedenvironments.{GROUP}")
+    namespaces = list_if_allowed(cluster, "namespaces")
+    if documents is None or namespaces is None:
+        yield "Other environments may have stricter settings. That was not checked, because you may not list environments and namespaces."
+        return
+    environments = {}
+    for environment in map(parse_environment, documents):
+        environments[environment.meta.name] = environment
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for namespace in map(parse_namespace, namespaces):
+        covering = tuple(
+            name
+            for name, environment in environments.items()
+            if environment.covers_namespace(namespace.meta.name, namespace.labels)
+        )
+        if environment_name in covering:
+            groups.setdefault(covering, []).append(namespace.meta.name)
+    for covering, names in groups.items():
+        yield f"These settings now apply in {format_truncated_list(names, _MAX_NAMES_LISTED)}:"
+        others = [environments[name] for name in covering if name != environment_name]
+        for line in _describe_settings(environments[environment_name], others):
+            yield f"  {line}"
+
+
+def _describe_settings(
+    own: ProtectedEnvironment, others: Sequence[ProtectedEnvironment]
+) -> Iterator[str]:
+    if own.mode is Mode.AUDIT:
+        yield f"The environment {own.meta.name} is in Audit mode, so it denies nothing."
+    enforcing = [environment for environment in (own, *others) if environment.mode is Mode.ENFORCE]
+    for other in enforcing:
+        if other.approvals.required > own.approvals.required:
+            yield f"The environment {other.meta.name} still requires {other.approvals.required} approvals."
+        if other.protect_from.strictness > own.protect_from.strictness:
+            yield f"The environment {other.meta.name} still protects from {other.protect_from.value}."
+    if enforcing:
+        yield _describe_own_work(enforcing)
+    yield _describe_recording(own, others)
+    yield _describe_retention(own, others)
+
+
+def _describe_own_work(enforcing: Sequence[ProtectedEnvironment]) -> str:
+    periods = []
+    for environment in enforcing:
+        if not environment.own_work:
+            return f"There is no own work: an agent needs approval even to delete a workload or PVC that it created. The environment {environment.meta.name} sets no ownWork."
+        periods.append(environment.own_work)
+    return f"Own work lasts {render_duration(min(periods))}: for that long, an agent may delete what it created."
+
+
+def _describe_recording(own: ProtectedEnvironment, others: Sequence[ProtectedEnvironment]) -> str:
+    if own.records_every_deletion:
+        return "Deleted objects are recorded for undo, whoever deletes them."
+    for other in others:
+        if other.records_every_deletion:
+            return f"The environment {other.meta.name} still records deleted objects for undo, whoever deletes them. That includes Secrets, unless history.secrets is false."
+    return "What people and pipelines delete without approval is not recorded for undo."
+
+
+def _describe_retention(own: ProtectedEnvironment, others: Sequence[ProtectedEnvironment]) -> str:
+    if own.retains_in_advance:
+        return "Disks are retained for undo, whoever deletes their PVCs."
+    for other in others:
+        if other.retains_in_advance:
+            return f"The environment {other.meta.name} still retains disks for undo, whoever deletes their PVCs."
+    return (
+        "A disk whose PVC a person or pipeline deletes without approval is not retained for undo."
+    )
