@@ -87,6 +87,15 @@ def allows_changes(grant: Grant) -> bool:
     return bool(grant.rule.verbs & _CHANGING_VERBS) and grant.rule.groups != {GROUP}
 
 
+def find_writable_namespaces(identity: AgentIdentity, rbac: Rbac, namespaces: set[str]) -> set[str]:
+    """Those of the namespaces in which the agent may change something."""
+    places = {each.namespace for each in list_agent_grants(identity, rbac) if allows_changes(each)}
+    # Only a ServiceAccount's groups are known, and so its permissions.
+    if "" in places or any(each.kind != SubjectKind.SERVICE_ACCOUNT for each in identity.subjects):
+        return namespaces
+    return places & namespaces
+
+
 def resolve_people(names: Iterable[str], snapshot: Snapshot) -> set[str]:
     """These usernames or names of Reviewers, with the same people's other usernames, casefolded."""
     given = set(map(casefold_username, names))
@@ -137,10 +146,7 @@ def _list_environments_of_agent(
     identity: AgentIdentity, snapshot: Snapshot, rbac: Rbac
 ) -> list[ProtectedEnvironment]:
     """The enforcing environments in which the agent may change something."""
-    places = {each.namespace for each in list_agent_grants(identity, rbac) if allows_changes(each)}
-    # Only a ServiceAccount's groups are known, and so its permissions.
-    if "" in places or any(each.kind != SubjectKind.SERVICE_ACCOUNT for each in identity.subjects):
-        places = set(snapshot.namespaces)
+    places = find_writable_namespaces(identity, rbac, set(snapshot.namespaces))
     namespaces = [each for name, each in snapshot.namespaces.items() if name in places]
     return [
         environment

@@ -44,7 +44,7 @@ def build_team(*more):
         build_role("countersign-agent-requests", "patch", "changerequests", GROUP),
         *build_agent_manifests(
             "kiro",
-            ["alice"],
+            ["alice", "alice@example.com"],
             create_namespace=True,
             allowed_namespaces=["shop"],
             users_who_may_run=["alice@example.com"],

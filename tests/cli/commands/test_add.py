@@ -267,3 +267,9 @@ def test_too_long_a_list_is_rejected_in_plain_words(capsys):
     teams = [f"--team=t{number}" for number in range(200)]
     assert main(["add", "reviewer", "bob", "--keys", OLD, *teams, "-o", "yaml"]) == 1
     assert "spec.teams: may have at most " in capsys.readouterr().err
+
+
+def test_no_binding_registers_the_reviewer_and_grants_nothing(capsys):
+    arguments = ("add", "reviewer", "bob@example.com", "--keys", OLD)
+    reviewer, _ = print_manifests(capsys, *arguments)
+    assert print_manifests(capsys, *arguments, "--no-binding") == [reviewer]

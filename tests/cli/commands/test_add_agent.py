@@ -99,11 +99,30 @@ def test_adding_a_sponsor_keeps_the_agent_limited_to_its_namespaces(monkeypatch)
     assert ("ClusterRoleBinding", "agent-kiro") not in written
 
 
-def test_existing_sponsor_under_another_name_is_not_added_again(monkeypatch):
+@pytest.mark.parametrize(
+    ("given", "stored"),
+    [
+        ("bob", ["bob", "bob@example.com", "oidc:bob"]),
+        ("Bob@example.com", ["Bob@example.com", "oidc:bob"]),
+        ("frank@example.com", ["frank@example.com"]),
+    ],
+)
+def test_sponsor_is_stored_with_all_usernames_of_their_reviewer(monkeypatch, given, stored):
+    bob = {**BOB, "spec": {**BOB["spec"], "usernames": ["bob@example.com", "oidc:bob"]}}
+    cluster = FakeKubectl(bob)
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", "kiro", "--sponsor", given, "--yes"]) == 0
+    assert cluster.objects["agentidentities", "", "kiro"]["spec"]["sponsors"] == stored
+
+
+@pytest.mark.parametrize("given", ["bob", "bob@example.com"])
+def test_existing_sponsor_is_not_added_again_under_any_name(monkeypatch, given):
+    """A change of sponsors can require approval."""
     cluster = FakeKubectl(BOB, *build_agent_manifests("kiro", ["bob"]))
     monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
     monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
-    assert main(["add", "agent", "kiro", "--sponsor", "bob@example.com", "--yes"]) == 0
+    assert main(["add", "agent", "kiro", "--sponsor", given, "--yes"]) == 0
     assert "AgentIdentity" not in {each["kind"] for _, each in cluster.written}
 
 

@@ -13,6 +13,7 @@ from countersign.api.names import MANUAL
 from countersign.cli.commands import doctor
 from countersign.cli.commands.doctor import Finding, FindingState, collect_findings
 from countersign.cli.commands.doctor_output import show_findings
+from countersign.cli.commands.doctor_tokens import LIST_TOKEN_SECRETS
 from countersign.cli.dry_run_deletion import NO_DEFAULT
 from countersign.cli.kubectl import Kubectl, KubectlError
 from countersign.cli.terminal import Terminal
@@ -131,6 +132,7 @@ def build_cluster(*more, says=HELD, about="payments", created=LABELLED):
     answers = {
         build_dry_run_arguments(about): answer,
         (*CREATION, *AS_KIRO): json.dumps({"metadata": created}),
+        LIST_TOKEN_SECRETS: "",
     }
     return FakeKubectl(*usual, build_lease(), OPERATOR, *more, answers=answers)
 
@@ -255,6 +257,7 @@ def test_doctor_fails_without_agents_or_default_environment():
         answers={build_dry_run_arguments("shop"): KubectlError(HELD, HELD)},
     )
     for cluster_without in (FakeKubectl(OPERATOR, build_agent()), without_default):
+        cluster_without.answers[LIST_TOKEN_SECRETS] = ""
         first = collect_findings(cluster_without, NOW)[0]
         assert (first.state, first.message) == (FindingState.FAILED, NO_DEFAULT)
 
@@ -379,10 +382,12 @@ def test_doctor_does_not_warn_about_agent_permissions_that_only_indirectly_allow
         NOW,
     )
     assert {finding.state for finding in findings} == {FindingState.OK}
-    [said] = [message for message in get_messages(findings, FindingState.OK) if "bypass" in message]
-    assert said.endswith(
-        f"Permissions for everyday work allow these indirect ones: CanEnterPods ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses)."
+    [said] = [finding for finding in findings if "bypass" in finding.message]
+    assert said.message.endswith(
+        f"({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses), agents may:"
     )
+    [detail] = said.details
+    assert detail.startswith("exec into pods and act as their ServiceAccounts")
 
 
 @pytest.mark.parametrize(
@@ -496,7 +501,10 @@ def test_doctor_reports_an_agents_missing_service_account_and_tests_with_another
     misspelt = build_cluster(build_agent("q"))
     del misspelt.objects["serviceaccounts", "agents", "kiro"]
     misspelt.put(build_service_account("kirro"))
-    misspelt.answers = {build_dry_run_arguments(name="q"): KubectlError(HELD, HELD)}
+    misspelt.answers = {
+        build_dry_run_arguments(name="q"): KubectlError(HELD, HELD),
+        LIST_TOKEN_SECRETS: "",
+    }
     as_q = (each.replace(":kiro", ":q") for each in AS_KIRO)
     misspelt.answers[(*CREATION, *as_q)] = json.dumps({"metadata": LABELLED})
     findings = collect_findings(misspelt, NOW)

@@ -14,6 +14,9 @@ from tests.cli.commands._team import (
     get_spec,
 )
 
+ALICE = "alice@example.com"
+BOB = "bob@example.com"
+
 
 def check(cluster):
     kinds = ("protectedenvironments", "agentidentities", "namespaces", "serviceaccounts")
@@ -26,9 +29,9 @@ def check(cluster):
     ("spec", "shortfall"),
     [
         ({"shared": True}, ""),
-        ({"sponsors": ["alice", "bob"]}, ""),
-        ({"sponsors": ["alice", "bob"], "shared": True}, "2. Eligible: carol."),
-        ({"sponsors": ["alice", "Bob@example.com", "carol"]}, "1. Eligible: none."),
+        ({"sponsors": [ALICE, BOB]}, ""),
+        ({"sponsors": [ALICE, BOB], "shared": True}, "2. Eligible: carol."),
+        ({"sponsors": [ALICE, "Bob@example.com", "carol@example.com"]}, "1. Eligible: none."),
     ],
 )
 def test_doctor_fails_if_an_agent_cannot_reach_its_quorum(spec, shortfall):
@@ -55,7 +58,7 @@ def test_only_enforcing_environments_in_which_the_agent_works_count(namespace, m
 
 
 def test_sponsors_of_an_identity_for_the_whole_namespace_cannot_approve_either():
-    wide = build_agent_manifests("all", ["alice", "bob", "carol"])[1]
+    wide = build_agent_manifests("all", [ALICE, BOB, "carol@example.com"])[1]
     wide["spec"]["subjects"][0]["name"] = "*"
     [finding] = check(build_team(wide))
     assert any(line.startswith("agent kiro ") for line in finding.details)
@@ -69,7 +72,7 @@ def test_agent_with_a_persons_username_needs_a_spare_reviewer():
 
 def test_doctor_names_a_former_sponsor_who_may_still_run_the_agent():
     cluster = build_team()
-    get_spec(cluster, "agentidentities", "kiro")["sponsors"] = ["bob"]
+    get_spec(cluster, "agentidentities", "kiro")["sponsors"] = [BOB]
     [finding] = check(cluster)
     assert finding.details == (
         "agent kiro: alice@example.com, by RoleBinding/run-kiro in agents (Role/run-kiro)",
@@ -81,3 +84,20 @@ def test_doctor_names_groups_that_may_request_tokens_unless_they_are_admins(role
     binding = build_binding("ops", role, {"kind": "Group", "name": "ops"})
     findings = check(build_team(binding, build_role(role, "create", "serviceaccounts/token")))
     assert ("agent kiro: group ops" in str(findings)) == is_named
+
+
+def test_doctor_prints_the_patch_for_sponsors_whom_only_their_reviewer_names():
+    cluster = build_team()
+    get_spec(cluster, "agentidentities", "kiro")["sponsors"] = ["alice", "frank"]
+    [finding] = check(cluster)
+    assert (finding.state, finding.bypass) == (FindingState.CHECK, False)
+    assert finding.details == (
+        "kubectl patch agentidentities.kube-countersign.dev kiro --type=merge"
+        """ -p '{"spec": {"sponsors": ["alice", "frank", "alice@example.com"]}}'""",
+    )
+
+
+def test_sponsors_named_by_their_reviewers_cannot_approve_either():
+    cluster = build_team()
+    get_spec(cluster, "agentidentities", "kiro")["sponsors"] = ["alice", "bob", "carol"]
+    assert check(cluster)[0].details[0].endswith("Eligible: none.")

@@ -129,7 +129,8 @@ def test_removed_reviewer_can_no_longer_start_her_agent(team, name):
     shown = team.run(f"reviewer {name} --yes")
     assert "alice stays listed as a sponsor of kiro" in shown
     assert "quorum" not in shown
-    assert "alice@example.com" not in str(team.objects)
+    naming_her = [key for key, each in team.objects.items() if "alice@example.com" in str(each)]
+    assert naming_her == [("agentidentities", "", "kiro")]
     assert team.objects["rolebindings", "agents", "run-kiro"]["subjects"] == [DAVE]
     assert team.written[-1] == "reviewers"
 
@@ -155,3 +156,15 @@ def test_plan_names_a_quorum_that_is_lost(team):
 def test_nothing_is_removed_for_a_similar_name_or_without_confirmation(team, command, says):
     assert says in team.run(command, 1)
     assert not team.written
+
+
+@pytest.mark.parametrize(("person", "is_printed"), [("alice", True), ("bob", False)])
+def test_removing_a_sponsor_prints_the_patch_for_their_usernames_and_does_not_apply_it(
+    team, person, is_printed
+):
+    get_spec(team.cluster, "agentidentities", "kiro")["sponsors"] = ["alice"]
+    said = team.run(f"reviewer {person} --yes")
+    patch = """kiro --type=merge -p '{"spec": {"sponsors": ["alice", "alice@example.com"]}}'"""
+    assert (patch in said) is is_printed
+    assert "reviewers" in team.written
+    assert "agentidentities" not in team.written

@@ -36,6 +36,7 @@ _REVIEWER_ROLE: Final = "countersign-reviewer"
 _REVIEWER_EXAMPLES: Final = """\
   {program} add reviewer bob@example.com --keys https://github.com/bob.keys --team sre
   {program} add reviewer bob --username bob@example.com --keys bob.pub
+  {program} add reviewer bob@example.com --keys bob.pub --no-binding    a group gives bob the permissions
   {program} add reviewer bob --keys new.pub              add a key for a registered person
   {program} add reviewer bob --keys new.pub --replace    replace all old keys with a new one
   {program} add reviewer bob --keys 'sk-ecdsa… AAAA…'    register a passkey for the web UI
@@ -97,6 +98,11 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         action="store_true",
         help="remove the person's other keys, except confirming keys",
     )
+    parser.add_argument(
+        "--no-binding",
+        action="store_true",
+        help="create no ClusterRoleBinding, because the person has the permissions through a group; an existing binding stays",
+    )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
     from countersign.cli.public_keys import KeyExpiry  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
@@ -133,6 +139,7 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         notes,
         expiry,
         as_confirmation_keys=options.confirming,
+        with_binding=not options.no_binding,
     )
     return apply_or_print_manifests(options, documents)
 
@@ -184,6 +191,7 @@ def build_reviewer_manifests(
     expiry: "KeyExpiry",
     *,
     as_confirmation_keys: bool = False,
+    with_binding: bool = True,
 ) -> list[JsonObject]:
     """Returns the Reviewer, and a ClusterRoleBinding if there are usernames to bind.
 
@@ -214,7 +222,7 @@ def build_reviewer_manifests(
     documents: list[JsonObject] = [
         _build_reviewer_manifest(short, **{name: value for name, value in spec.items() if value})
     ]
-    if names:
+    if names and with_binding:
         documents.append(build_reviewer_binding(short, names))
     return documents
 

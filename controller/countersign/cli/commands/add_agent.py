@@ -34,6 +34,7 @@ from countersign.cli.people_file import read_usernames
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
+from countersign.cli.sponsors import list_missing_usernames
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
@@ -122,7 +123,10 @@ def agent_command(arguments: Sequence[str]) -> int:
         )
     sponsors = options.sponsor or [fetch_username(build_kubectl(options))]
     if not is_dry_run(options):
-        sponsors = select_new_sponsors(build_kubectl(options), options.name, sponsors)
+        cluster = build_kubectl(options)
+        sponsors = select_new_sponsors(cluster, options.name, sponsors)
+        reviewers = map(read_reviewer, list_objects(cluster, REVIEWERS))
+        sponsors += list_missing_usernames(sponsors, reviewers)
     if options.account:
         return _register_existing_account(options, sponsors)
     return _apply_or_print_with_namespace(options, _build_single_agent_manifests(options, sponsors))

@@ -95,7 +95,7 @@ _UNINSTALLED: Final = Finding(
     f"install it again: {MANUAL}installation/install.md. To remove what is left instead, see {MANUAL}installation/upgrade.md#uninstall",
 )
 _SEVERAL_BYPASSES_REMEDY: Final = "remove the agent from the role bindings named above, and bind the ClusterRole countersign-agent instead. For a remedy for each permission, run: kubectl countersign posture"
-_INDIRECT_BYPASSES: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
+_INDIRECT_BYPASSES: Final = {bypass.name: bypass.lets for bypass in BYPASSES if not bypass.direct}
 
 
 def doctor_command(
@@ -150,6 +150,7 @@ def collect_findings(
         check_deletion_is_denied,
         has_webhook_configuration,
     )
+    from countersign.cli.commands.doctor_tokens import check_token_secrets  # noqa: PLC0415  # It needs the schemas too
     from countersign.cli.commands.doctor_unregistered import (  # noqa: PLC0415  # It needs the schemas too
         check_unregistered_agents,
     )
@@ -261,6 +262,7 @@ def collect_findings(
         *check_agents_watch_their_namespaces(agents, rbac),
         *_check_agents_for_rbac_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, service_accounts or ()),
+        *check_token_secrets(cluster, objects, rbac),
         *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, objects),
@@ -361,14 +363,11 @@ def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator
         )
     held_conditions = [identity.conditions.current.get("Held") for identity in identities]
     if held_conditions and all(each and each.status == "True" for each in held_conditions):
-        more = (
-            f" Permissions for everyday work allow these indirect ones: {', '.join(indirect)} ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses)."
-            if indirect
-            else ""
-        )
-        yield Finding(
-            FindingState.OK, f"The agents' permissions allow no direct bypass of Countersign.{more}"
-        )
+        message = "The agents' permissions allow no direct bypass of Countersign."
+        if indirect:
+            message += f" As is usual for everyday work ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses), agents may:"
+        details = tuple(_INDIRECT_BYPASSES[name] for name in indirect)
+        yield Finding(FindingState.OK, message, details=details)
 
 
 def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:

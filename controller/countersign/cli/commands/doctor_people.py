@@ -1,11 +1,12 @@
 """The `doctor` checks of who can approve for each agent, and who can run it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from countersign.api.names import MANUAL
 from countersign.api.types import Subject, SubjectKind
 from countersign.api.usernames import casefold_username
+from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.access import (
     RbacObjects,
     build_snapshot,
@@ -15,9 +16,11 @@ from countersign.cli.access import (
 from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
 from countersign.cli.kubectl import KubectlClient, list_if_allowed
 from countersign.cli.request_names import REVIEWERS
+from countersign.cli.sponsors import build_sponsor_patches
 from countersign.decision.identify import is_machine_username
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
+from countersign.kube.document import JsonObject
 from countersign.rbac.evaluate import PermissionScope, Rbac, RoleRef, find_permission_scopes
 from countersign.rbac.objects import parse_binding
 
@@ -39,6 +42,20 @@ def check_people(
     )
     yield from _check_quorums(snapshot, rbac.parse(), now)
     yield from _check_who_may_run_agents(snapshot, rbac)
+    yield from _check_sponsors_usernames(objects.identities, reviewers)
+
+
+def _check_sponsors_usernames(
+    identities: Sequence[JsonObject], reviewers: Sequence[JsonObject]
+) -> Iterator[Finding]:
+    people = list(map(read_reviewer, reviewers))
+    if commands := tuple(build_sponsor_patches(map(read_agent, identities), people)):
+        yield Finding(
+            FindingState.CHECK,
+            "Some agents do not list their sponsors' usernames. A sponsor who is removed as a reviewer, and added under another name, could then approve their own agent's requests. These commands add the usernames:",
+            "run the commands above, or make the same change in Git",
+            commands,
+        )
 
 
 def _check_quorums(snapshot: Snapshot, rbac: Rbac, now: datetime) -> Iterator[Finding]:

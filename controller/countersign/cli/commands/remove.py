@@ -5,11 +5,12 @@ They send ordinary requests, and so need the same approvals as kubectl. cli/remo
 
 import argparse
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from countersign.api.names import GROUP
+from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.apply import derive_resource_name, get_context_name, get_existing_object
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
@@ -19,9 +20,10 @@ from countersign.cli.kubectl import KubectlClient, list_objects, run_concurrentl
 from countersign.cli.manifest_lines import format_object, format_subjects
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import derive_agent_name
+from countersign.cli.sponsors import build_sponsor_patches
 from countersign.cli.terminal import Terminal, style_green, style_yellow
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import get_name, get_namespace, get_string
+from countersign.kube.document import JsonObject, get_name, get_namespace, get_string
 from countersign.kube.errors import CountersignError
 
 if TYPE_CHECKING:
@@ -58,8 +60,10 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     if options.name != get_name(reviewer) and not is_reviewer_username(options.name, reviewer):
         reviewer = {}  # It is somebody else with a similar username.
     kinds = (f"agentidentities.{GROUP}", REVIEWERS, f"protectedenvironments.{GROUP}", "namespaces")
-    listed = run_concurrently(*(partial(list_objects, cluster, each) for each in kinds))
-    snapshot = access.build_snapshot(*listed)
+    identities, *others = run_concurrently(
+        *(partial(list_objects, cluster, each) for each in kinds)
+    )
+    snapshot = access.build_snapshot(identities, *others)
     plan = removal.plan_reviewer_removal(
         options.name, reviewer, _require_rbac(cluster), snapshot, SystemClock().now()
     )
@@ -67,7 +71,19 @@ def reviewer_command(arguments: Sequence[str]) -> int:
         raise CountersignError(
             f"There is no Reviewer {options.name}, and no agent that `add` lets this username start. To list the reviewers, run: kubectl get {REVIEWERS}"
         )
-    return _run_plan(cluster, plan, options)
+    warnings = [*plan.warnings, *_describe_sponsor_patches(reviewer, identities)]
+    return _run_plan(cluster, plan._replace(warnings=warnings), options)
+
+
+def _describe_sponsor_patches(
+    reviewer: JsonObject, identities: Sequence[JsonObject]
+) -> Iterator[str]:
+    """They are only printed, since a change of sponsors can require approval."""
+    person = read_reviewer(reviewer)
+    if commands := list(build_sponsor_patches(map(read_agent, identities), [person])):
+        yield f"If {person.name} becomes a reviewer again under another name, they could approve the agents that they sponsor. To prevent that, store their usernames:"
+        for command in commands:
+            yield f"  {command}"
 
 
 def agent_command(arguments: Sequence[str]) -> int:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.api.usernames import casefold_username
+from countersign.api.usernames import casefold_username, omit_short_names
 from countersign.api.views import read_agent, read_reviewer
 from countersign.cli import child_process
 from countersign.cli.agent_kubeconfig import (
@@ -251,7 +251,7 @@ def add_agent_credentials_for_cluster(
         yield style_yellow(warning)
     if not _is_user_sponsor(cluster, identity):
         yield style_yellow(
-            f"Its sponsor is {' and '.join(read_agent(identity).sponsors)}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {get_program_name()} add agent {agent} --sponsor {shlex.quote(fetch_username(cluster))}"
+            f"Its sponsor is {' and '.join(omit_short_names(read_agent(identity).sponsors))}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {get_program_name()} add agent {agent} --sponsor {shlex.quote(fetch_username(cluster))}"
         )
 
 
