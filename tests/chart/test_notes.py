@@ -159,6 +159,20 @@ def test_notes_say_whether_everybodys_deleted_secrets_are_copied(chart: Chart) -
     assert "anybody else" in chart.notes({**NAMED, "default": {"recordDeletions": "Always"}})
 
 
+@pytest.mark.parametrize(
+    ("default", "is_warned"),
+    [
+        ({}, False),
+        ({"recordDeletions": "Always"}, True),
+        ({"recordDeletions": "Always", "retainVolumes": "Always"}, False),
+    ],
+)
+def test_notes_warn_if_deletions_are_recorded_but_disks_are_not_retained(
+    chart: Chart, default: dict[str, str], is_warned: bool
+) -> None:
+    assert ("disks are not retained" in chart.notes({**NAMED, "default": default})) is is_warned
+
+
 def test_restricted_example_values_turn_off_copying_secrets_to_the_undo_history(
     chart: Chart,
 ) -> None:

@@ -322,7 +322,10 @@ def test_undo_asks_before_restoring_an_object_forged_by_an_agent(cluster, alice,
     dan = cluster.new_human(unique_name("dan"), role="countersign-undo")
     for person in (alice, ShellUser.at(cluster.paths, dan, tmp_path / "dan")):
         ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes")
-        assert (ran.code, f"{name}/web (it matches the agent rule Workload)" in ran.text) == (
+        assert (
+            ran.code,
+            f"{name}/web (it could give access or delete data, so the rule Workload " in ran.text,
+        ) == (
             1,
             True,
         ), ran.text

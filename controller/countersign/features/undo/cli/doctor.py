@@ -1,7 +1,7 @@
 """The checks that `doctor` runs for `undo`.
 
 They report which agents can read the history's Secrets, whether the history is writable, how far
-back it reaches, and whether disks survive a deletion by a GitOps tool.
+back it reaches, and whether disks survive a deletion by a person or a GitOps tool.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,7 +35,38 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     yield from check_agents_reading_secret_history(objects.identities, store)
     yield from check_history_writable(objects.environments, store)
     yield from check_reach_of_recorded_deletions(objects)
-    yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
+    if warning := check_recorded_namespaces_retain_volumes(objects):
+        yield warning
+    else:
+        yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
+
+
+def check_recorded_namespaces_retain_volumes(objects: ClusterObjects) -> Finding | None:
+    """Whoever has seen a deleted namespace return will expect its data to return too."""
+    from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    from countersign.features.undo.history.always_scope import list_unrecorded_namespaces  # noqa: PLC0415  # It needs the schemas too
+
+    environments = list(map(parse_environment, objects.environments))
+    unrecorded = list_unrecorded_namespaces(objects.own_namespace)
+    names = []
+    for namespace in map(parse_namespace, objects.namespaces):
+        if namespace.meta.name in unrecorded:
+            continue
+        covering = [
+            environment
+            for environment in environments
+            if environment.covers_namespace(namespace.meta.name, namespace.labels)
+        ]
+        is_recorded = any(environment.records_every_deletion for environment in covering)
+        if is_recorded and not any(environment.retains_in_advance for environment in covering):
+            names.append(namespace.meta.name)
+    if not names:
+        return None
+    return Finding(
+        FindingState.CHECK,
+        f"Deletions are recorded, but disks are not retained, in {format_truncated_list(names, MAX_NAMES_LISTED)}. If a person or pipeline deletes a PVC or its namespace there, undo cannot restore the data.",
+        f"set retainVolumes: Always in each environment that has recordDeletions: Always. For the environment default, that is the Helm value default.retainVolumes. See {MANUAL}operations/undo.md#retain-volumes-always",
+    )
 
 
 def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Finding]:

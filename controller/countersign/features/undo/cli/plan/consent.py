@@ -57,7 +57,7 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
         style_yellow(
             f"This undo would use your permissions to write privileged objects: {listed}."
         ),
-        f"\nAn agent could have forged their history entries. Review each one first, beginning with: {_format_review_command(next(iter(found)))}",
+        f"\nWhoever changed them, Countersign cannot prove that the recorded copies are genuine. So undo asks before it writes any such object. To see the first copy, run: {_format_review_command(next(iter(found)))}",
     )
     for warning in grants.describe_privileged_workloads():
         context.terminal.print_line(style_yellow(warning))
