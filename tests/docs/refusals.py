@@ -55,6 +55,7 @@ AGENT = Agent(KIRO, ("kiro",), ("alice",), KIRO)
 REQUEST = build_change_request()
 CASE = denial.DenialContext(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 SECRET = Target("", "v1", "secrets", "db-key", "payments")
+POD_SECURITY = Target("", "v1", "namespaces/relabel", "payments", "payments")
 LEDGER = Target("apps", "v1", "statefulsets", "ledger", "payments")
 BY_PERSON = replace(CASE, who=Human("dave", ""))
 PENDING = evaluate_change_request(REQUEST, build_snapshot(REQUEST, build_person("bob")), NOW)
@@ -83,6 +84,11 @@ ANSWERS = {
         denial.deny_pending_approval(
             replace(CASE, operation="UPDATE"),
             replace(REQUEST, change=Change(new="sha256:1", lines=(UNKNOWN,))),
+            None,
+        ),
+        denial.deny_pending_approval(
+            replace(CASE, operation="UPDATE", target=POD_SECURITY),
+            replace(REQUEST, operation="CREATE", target=POD_SECURITY),
             None,
         ),
         denial.deny_pending_approval(BY_PERSON, REQUEST, CONFIRMABLE),

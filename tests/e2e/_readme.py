@@ -9,7 +9,10 @@ from tests.controlplane.people import AGENTS
 
 @contextmanager
 def register_agent_and_protect(cluster, alice):
-    """Yields the one name of the agent, its user, its namespace and its environment."""
+    """Yields the one name of the agent, its user, its namespace and its environment.
+
+    `protect` also sets the two values of the README's installation, which this cluster lacks.
+    """
     name = cluster.namespace()
     try:
         for command in (
