@@ -7,7 +7,7 @@ from countersign.cli.agent_setup import build_agent_manifests
 from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
 from countersign.cli.commands.doctor_tokens import LIST_TOKEN_SECRETS, check_token_secrets
 from countersign.cli.kubectl import KubectlError, list_objects
-from tests.cli.commands._team import build_team
+from tests.cli.commands._team import NOW, build_team
 
 TABLE = """\
 countersign   own        kubernetes.io/service-account-token   3     9d
@@ -20,9 +20,10 @@ FORBIDDEN = KubectlError("no", "Error from server (Forbidden): secrets is forbid
 def check(table, *more, may_list_rbac=True):
     cluster = build_team(*more)
     cluster.answers[LIST_TOKEN_SECRETS] = table
-    objects = ClusterObjects("countersign", (), list_objects(cluster, "agentidentities"), (), ())
+    identities = list_objects(cluster, "agentidentities")
+    objects = ClusterObjects("countersign", (), identities, (), (), cluster, NOW)
     rbac = fetch_rbac(cluster) if may_list_rbac else None
-    return list(check_token_secrets(cluster, objects, rbac))
+    return list(check_token_secrets(objects, rbac))
 
 
 def test_only_secrets_in_an_agents_namespace_are_named_and_strict_still_passes():

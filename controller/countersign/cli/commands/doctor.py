@@ -262,7 +262,7 @@ def collect_findings(
         *check_agents_watch_their_namespaces(agents, rbac),
         *_check_agents_for_rbac_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, service_accounts or ()),
-        *check_token_secrets(cluster, objects, rbac),
+        *check_token_secrets(objects, rbac),
         *_check_privileged_accounts(environments),
         *(finding for check in checks for finding in check(objects)),
         check_log_collector(collectors, objects),

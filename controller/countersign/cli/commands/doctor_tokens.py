@@ -29,13 +29,11 @@ _NOT_CHECKED: Final = Finding(
 )
 
 
-def check_token_secrets(
-    cluster: KubectlClient, objects: ClusterObjects, rbac: RbacObjects | None
-) -> Iterator[Finding]:
+def check_token_secrets(objects: ClusterObjects, rbac: RbacObjects | None) -> Iterator[Finding]:
     """Raises CountersignError."""
     if not objects.identities:
         return
-    secrets = _list_token_secrets(cluster)
+    secrets = _list_token_secrets(objects.cluster)
     if secrets is None or (secrets and rbac is None):
         yield _NOT_CHECKED
     if not secrets or rbac is None:

@@ -3,8 +3,9 @@
 import pytest
 
 from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
-from countersign.features.undo.cli.doctor import check_undo
-from tests.cli.commands._team import build_environment
+from countersign.features.undo.cli.doctor import check_recorded_namespaces_retain_volumes
+from tests.cli.commands._team import NOW, build_environment
+from tests.support.fake_kubectl import FakeKubectl
 
 RECORDS = {"recordDeletions": "Always"}
 RETAINS = {"retainVolumes": "Always"}
@@ -31,8 +32,9 @@ def test_namespaces_that_record_deletions_and_retain_no_disks_are_named(default,
         build_environment("default", **default),
         build_environment("shop", namespaces=only_shop, **of_shop),
     ]
-    findings = list(check_undo(ClusterObjects("countersign", environments, (), NAMESPACES, ())))
-    assert len(findings) == bool(named)
-    for finding in findings:
+    objects = ClusterObjects("countersign", environments, (), NAMESPACES, (), FakeKubectl(), NOW)
+    finding = check_recorded_namespaces_retain_volumes(objects)
+    assert bool(finding) is bool(named)
+    if finding:
         assert f"disks are not retained, in {named}." in finding.message
         assert (finding.state, finding.bypass) == (FindingState.CHECK, False)
