@@ -3,9 +3,9 @@
 import pytest
 
 from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
-from countersign.features.undo.cli.doctor import check_recorded_namespaces_retain_volumes
+from countersign.features.undo.cli.doctor import check_undo
 from tests.cli.commands._team import NOW, build_environment
-from tests.support.fake_kubectl import FakeKubectl
+from tests.features.undo.cli._history import HistoryCluster
 
 RECORDS = {"recordDeletions": "Always"}
 RETAINS = {"retainVolumes": "Always"}
@@ -26,15 +26,18 @@ NAMESPACES = [
         ({}, {}, ""),
     ],
 )
-def test_namespaces_that_record_deletions_and_retain_no_disks_are_named(default, of_shop, named):
+def test_namespaces_that_record_deletions_and_retain_no_disks_are_named(
+    monkeypatch, default, of_shop, named
+):
     only_shop = {"selector": {"matchLabels": {"name": "shop"}}}
     environments = [
         build_environment("default", **default),
         build_environment("shop", namespaces=only_shop, **of_shop),
     ]
-    objects = ClusterObjects("countersign", environments, (), NAMESPACES, (), FakeKubectl(), NOW)
-    finding = check_recorded_namespaces_retain_volumes(objects)
-    assert bool(finding) is bool(named)
-    if finding:
+    cluster = HistoryCluster(monkeypatch)
+    objects = ClusterObjects("countersign", environments, (), NAMESPACES, (), cluster, NOW)
+    findings = list(check_undo(objects))
+    assert len(findings) == bool(named)
+    for finding in findings:
         assert f"disks are not retained, in {named}." in finding.message
         assert (finding.state, finding.bypass) == (FindingState.CHECK, False)

@@ -8,6 +8,7 @@ from countersign.cli.commands.doctor_setup import ClusterObjects
 from countersign.features.undo.cli.doctor import check_undo
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time, render_time_microseconds
+from tests.cli.commands._team import build_environment
 from tests.features.undo.cli._history import STORE, HistoryCluster, build
 from tests.features.undo.cli.test_always_recorded import PRUNE, create, delete, delete_namespace
 from tests.features.undo.cli.test_released_volumes import Cluster
@@ -103,7 +104,7 @@ def test_namespace_of_which_only_a_disk_is_left(monkeypatch, name, status):
 )
 def test_doctor_says_how_far_back_recorded_deletions_reach(cluster, spec, pool, hours, is_reported):
     evict(cluster, pool, "shop/argo", NOW - hours * HOUR)
-    environments = [build("ProtectedEnvironment", "default", "", spec=spec)]
+    environments = [build_environment("default", **spec)]
     objects = ClusterObjects("countersign", environments, [], [], [], cluster, NOW)
     reach = f"complete only after {format_time(NOW - hours * HOUR)} in namespace shop"
     assert [reach in each.message for each in check_undo(objects)] == (

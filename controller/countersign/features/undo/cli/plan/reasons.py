@@ -88,7 +88,7 @@ class Cause(Enum):
     NOT_REPLACED = "replacing it would delete {}"
     STILL_TERMINATING = "it is still terminating after two minutes. Remove what blocks its deletion, then run the same command again"
     NO_NAMESPACE = "its namespace could not be created"
-    NO_DATA = "it would start without the data of PVC {}. Fix the error for that PVC above, then run the same command again"
+    NO_DATA = "it would start without the data of PVC {}. Run the same command again once that PVC can be restored. If its disk is gone, skip the PVC with --except, and create an empty one"
     UNRESTRICTED = "its pods would start without {}. Fix the error for that object above, or skip it with --except"
     UNFINISHED = "it exists, but its controller will not manage it yet: {}"
     # Reading back
