@@ -7,7 +7,7 @@ CLUSTER ?= local
 export CLUSTER
 
 # The webhook and the local control plane need /proc. Say so before anything is installed or compiled.
-LINUX_ONLY := unit test test-all test-release bench conformance samples screenshots
+LINUX_ONLY := unit unit-fast unit-slow test test-more test-all test-release bench conformance samples screenshots
 ifneq ($(CLUSTER),kind)
 LINUX_ONLY += up demo recording e2e essential $(if $(KUBECONFIG),,jailbreak)
 endif
@@ -32,16 +32,20 @@ ON_A_CLUSTER := tests/e2e tests/jailbreak
 NOT_UNIT := $(ON_A_CLUSTER) tests/release
 # As many processes as cores. PYTEST_ARGS='-k name -x' and the like; with '-n 0' there is one process, for a debugger.
 UNIT := $(PYTEST) -n auto --dist worksteal --timeout 120 $(PYTEST_ARGS)
+UNIT_TESTS := tests $(addprefix --ignore=,$(NOT_UNIT))
 # pytest-xdist deals the tests out to one worker for each core, each with a control plane of its own. The limit saves memory. Of kind clusters there is one.
 WORKERS := $(if $(filter kind,$(CLUSTER)),0 --timeout 1800,auto --maxprocesses 4)
 # A state folder of its own, so that the cluster you play with is left alone.
-CLUSTERS = COUNTERSIGN_STATE=.cluster-e2e $(PYTEST) -n $(WORKERS) --dist loadgroup $(PYTEST_ARGS)
+CLUSTERS = COUNTERSIGN_STATE=.cluster-e2e $(PYTEST) -n $(WORKERS) --dist loadgroup --no-loadscope-reorder $(PYTEST_ARGS)
 # Which end-to-end tests to run.
 TESTS ?= tests/e2e
+ESSENTIAL = $(shell grep '^tests/' tests/essential.txt)
+# The markers of the tests that `make test-kind` runs.
+ON_KIND ?= main_job
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports membership browser unit fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds dist test-dist test essential test-all test-kind test-release up down logs demo bench docs samples recording screenshots
+.PHONY: help quick venv generate schemas lint format types imports membership browser unit unit-fast unit-slow fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds dist test-dist test essential test-more test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -124,7 +128,13 @@ browser: venv
 	-@$(RUN) tests.browser.chromium
 
 unit: browser ## Everything that needs no cluster
-	$(UNIT) tests $(addprefix --ignore=,$(NOT_UNIT))
+	$(UNIT) $(UNIT_TESTS)
+
+unit-fast: venv
+	$(UNIT) --part=unit-fast $(UNIT_TESTS)
+
+unit-slow: browser
+	$(UNIT) --part=unit-slow $(UNIT_TESTS)
 
 fuzz: venv ## Chance against the core and the readers; SECONDS=60 for all of them
 	$(RUN) tests.fuzz --seconds $(SECONDS)
@@ -145,8 +155,8 @@ crds: venv ## Downloads the CRDs of Flux and the Gateway API, without which a te
 argo-cd: venv ## Installs Argo CD from conda-forge; without a conda client, tests/e2e/test_real_argo_cd.py is skipped
 	@$(RUN) tests.controlplane argo-cd
 
-e2e: control-plane argo-cd ## The main job and its edges, on a real cluster; TESTS='tests/e2e/test_quorum.py …' for some of it
-	$(CLUSTERS) $(TESTS)
+e2e: control-plane argo-cd ## The main job and its edges, on a real cluster; PART=undo or TESTS='tests/e2e/test_quorum.py …' for some of it
+	$(CLUSTERS) $(if $(PART),--part=$(PART)) $(TESTS)
 
 # KUBECONFIG is passed on under another name: no other suite may ever touch the cluster that it names.
 # Its login program may need your home and any of your variables, so that run is not isolated.
@@ -171,17 +181,19 @@ test-dist: dist ## Installs those files on a kind cluster, and tests the main jo
 	$(PYTEST) --timeout 900 $(PYTEST_ARGS) tests/release
 
 # What is quick comes first, and the first failure ends it.
-test: lint types imports unit essential ## What a contributor runs: lint, types, unit tests, and on a real API server the main job and the chief attacks
+test: lint types imports unit-fast essential ## What a contributor runs: lint, types, most unit tests, and on a real API server the main job and the chief attacks
 
 essential: control-plane ## Of `make test`, the part on a cluster: tests/essential.txt
-	NIGHTLY= $(CLUSTERS) $$(grep -v '^#' tests/essential.txt)
+	NIGHTLY= $(CLUSTERS) $(ESSENTIAL)
 
-test-all: SECONDS := 20
-test-all: lint types imports unit fuzz control-plane argo-cd ## `make test`, fuzzing, and all cluster tests that are not nightly
-	$(CLUSTERS) $(ON_A_CLUSTER)
+test-more: SECONDS := 20
+test-more: unit-slow fuzz control-plane ## What `make test-all` adds: the slow unit tests, fuzzing, the tests that share a cluster, and the upgrade
+	$(CLUSTERS) --part=main $(ON_A_CLUSTER) $(addprefix --ignore=,$(ESSENTIAL))
+
+test-all: test test-more ## What CI runs without Docker
 
 test-kind: ## Builds the image, installs the chart on a kind cluster, and tests the main job there (needs Docker)
-	@$(MAKE) --no-print-directory e2e CLUSTER=kind TESTS=tests/e2e PYTEST_ARGS="-m 'main_job or kind_only' $(PYTEST_ARGS)"
+	@$(MAKE) --no-print-directory e2e CLUSTER=kind TESTS=tests/e2e PYTEST_ARGS="-m '$(ON_KIND)' $(PYTEST_ARGS)"
 
 # Not isolated itself: it only calls make.
 test-release: venv ## What a release waits for, with one table; a second run resumes. SUITES='chaos kind' for any suites (needs Docker)

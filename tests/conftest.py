@@ -19,6 +19,7 @@ from tests.controlplane.cluster import running_cluster
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
+from tests.runner import containment, parts
 
 # Tests must not fail because a machine is slow; `make bench` measures speed. Hypothesis tries the
 # same few examples in every run, so that a test that passes locally also passes in CI.
@@ -46,6 +47,9 @@ def pytest_addoption(parser):
         action="store_true",
         help="with --collect-only: also list the tests for other clusters and versions",
     )
+    parser.addoption(
+        "--part", choices=parts.PARTS, help="only this part's tests, whatever NIGHTLY says"
+    )
 
 
 def pytest_configure():
@@ -58,12 +62,16 @@ def pytest_configure():
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection():
-    """What collection imports lives until the end, so the garbage collector need not scan it."""
+    """What collection imports lives until the end, so the garbage collector need not scan it.
+
+    Afterwards it runs less often than by default, which saves the tests a few percent.
+    """
     gc.disable()
     try:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(50_000, 20, 100)
         gc.enable()
 
 
@@ -84,12 +92,21 @@ def pytest_collection_modifyitems(config, items):
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
+@pytest.hookimpl(specname="pytest_collection_modifyitems", trylast=True)
+def pytest_sort_groups(config, items):
+    if config.getoption("loadgroup", default=False):  # Only pytest-xdist's workers have this.
+        parts.sort_longest_first(items)
+
+
 def is_selected(item):
     if any(kind != KIND and item.get_closest_marker(f"{kind}_only") for kind in ("local", "kind")):
         return False
     marks = list(item.iter_markers_with_node("nightly"))
+    if part := item.config.getoption("part"):
+        if parts.find_part(item) != part:
+            return False
     # The last marker is the file's own, if the whole file is marked.
-    if marks and not is_in_nightly_shard(marks[-1][0].nodeid, NIGHTLY):
+    elif marks and not is_in_nightly_shard(marks[-1][0].nodeid, NIGHTLY):
         return False
     if item.get_closest_marker("kubernetes_1_36"):
         return get_local_minor_version(item.config.option.collectonly) >= 36
@@ -129,7 +146,9 @@ def cluster(request):
             except HarnessError as error:
                 print(f"no cluster, so nothing was tested: {error}", file=sys.stderr)
                 pytest.exit("no cluster")
+        request.config.stash[containment.CHECK] = running.check_health
         yield running
+        del request.config.stash[containment.CHECK]
 
 
 @pytest.hookimpl(trylast=True)

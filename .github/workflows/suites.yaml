@@ -22,7 +22,7 @@ jobs:
       fail-fast: false
       matrix:
         # GATE of tests/runner/suites.py, unless the caller names others.
-        suite: ${{ fromJSON(inputs.suites || '["checks", "unit", "demo", "demo-plain", "essential-1.34", "attacks-1.36", "e2e-1.36", "kind", "dist"]') }}
+        suite: ${{ fromJSON(inputs.suites || '["checks", "unit", "demo", "demo-plain", "essential-1.34", "attacks-1.36", "e2e-main", "e2e-compatibility", "e2e-gitops", "e2e-installation", "e2e-undo", "e2e-rest", "kind", "dist"]') }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false, fetch-depth: 0} # some tests run released commits

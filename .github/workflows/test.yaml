@@ -23,17 +23,13 @@ jobs:
         with: {persist-credentials: false, fetch-depth: 0} # the upgrade starts from a released commit
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: {python-version: "3.11"}
-      - name: Provide conda and a private network for Argo CD
-        run: |
-          echo "$CONDA/condabin" >>"$GITHUB_PATH"
-          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test-all CLUSTER=local
       - name: Logs of the cluster
         if: failure()
         run: tail -n 200 build/logs-*/*.log
 
   kind:
-    name: what only kind can show
+    name: the main job and a restore of PostgreSQL, on kind
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:

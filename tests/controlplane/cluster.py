@@ -364,6 +364,28 @@ class Cluster(RunningCluster):
         ]
         return sum(float(line.split()[-1]) for line in counted)
 
+    def check_health(self, after: str) -> None:
+        """Raises unless Countersign is enforcing and its operator answers. In that case, it saves
+        the logs in a folder whose name ends with `after`.
+        """
+        try:
+            self.wait_in_force()
+            waiting.until_no_obstacle(
+                self._describe_silent_operator, "the operator was to answer", timeout=60
+            )
+        except Exception:
+            _save_logs(self, f"-after-{after}")
+            raise
+
+    def _describe_silent_operator(self) -> str:
+        try:
+            metrics = self.operator_metrics()
+        except (HarnessError, httpx.HTTPError) as error:
+            return f"its metrics cannot be read: {error}"
+        if not metrics:
+            return "it has no pod"
+        return ""
+
     def guards(self) -> set[str]:
         """Returns our objects in admissionregistration.k8s.io, as `collection/name`.
 
@@ -421,10 +443,10 @@ def running_cluster(kind: str | None = None) -> Iterator[Cluster]:
             cluster.down()
 
 
-def _save_logs(cluster: Cluster) -> None:
+def _save_logs(cluster: Cluster, suffix: str = "") -> None:
     # Suites run in parallel, so each one has its own log folder.
     suite = cluster.paths.state.name.removeprefix(".cluster").removeprefix("-e2e")
-    target = ROOT / "build" / f"logs-{cluster.kind}{suite}"
+    target = ROOT / "build" / f"logs-{cluster.kind}{suite}{suffix}"
     shutil.rmtree(target, ignore_errors=True)
     with contextlib.suppress(HarnessError):
         cluster.collect_logs()

@@ -33,8 +33,13 @@ GATE = {
     "demo-plain": Suite(f"demo PACE=0 PLAIN=1 {_ON_1_36}", reads=()),
     "essential-1.34": Suite(f"essential {_ON_1_34}", reads=_E2E + _ATTACKS),
     "attacks-1.36": Suite(f"jailbreak KUBECONFIG= {_ON_1_36} {_NO_CONTROLS}", reads=_ATTACKS),
-    "e2e-1.36": Suite(f"flux crds e2e {_ON_1_36}", reads=_E2E),
-    "kind": Suite("test-kind NIGHTLY=all", reads=_E2E),
+    "e2e-main": Suite(f"e2e PART=main {_ON_1_36}", reads=_E2E),
+    "e2e-compatibility": Suite(f"e2e PART=compatibility {_ON_1_36}", reads=_E2E),
+    "e2e-gitops": Suite(f"flux crds e2e PART=gitops {_ON_1_36}", reads=_E2E),
+    "e2e-installation": Suite(f"e2e PART=installation {_ON_1_36}", reads=_E2E),
+    "e2e-undo": Suite(f"e2e PART=undo {_ON_1_36}", reads=_E2E),
+    "e2e-rest": Suite(f"e2e PART=rest {_ON_1_36}", reads=_E2E),
+    "kind": Suite("test-kind NIGHTLY=all ON_KIND='main_job or kind_only'", reads=_E2E),
     "dist": Suite("test-dist"),
 }
 SCHEDULED = {

@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from tests.controlplane.paths import ROOT
+from tests.runner import parts
 
 WRONG_ONCE = """
 from types import SimpleNamespace
@@ -57,15 +58,43 @@ def test_it(user):
 def test_skipped():
     pytest.skip("no program")
 """
+FAKE_CLUSTER = """
+import pytest
+from tests.runner import containment
+
+@pytest.fixture(scope="session")
+def cluster(request):
+    running = {"is_whole": True}
+    def check(file):
+        assert running["is_whole"]
+    request.config.stash[containment.CHECK] = check
+    yield running
+    del request.config.stash[containment.CHECK]
+"""
+BREAKS = "def test_it(cluster): cluster['is_whole'] = False"
+BREAKS_AND_REPAIRS = f"""
+import pytest
+
+@pytest.fixture(scope="module", autouse=True)
+def repair(cluster):
+    yield
+    cluster["is_whole"] = True
+
+{BREAKS}
+"""
+NEEDS_A_WHOLE_CLUSTER = "def test_it(cluster): assert cluster['is_whole']"
+PASSES = "def test_it(): pass"
+ONE_IS_NIGHTLY = f"{PASSES}\nimport pytest\n@pytest.mark.nightly\ndef test_rare(): pass"
 
 
-def run_pytest(tmp_path, source, *options):
-    file = tmp_path / "e2e" / "test_sample.py"
-    file.parent.mkdir()
-    file.write_text(source)
+def run_pytest(tmp_path, source, *options, **other_files):
+    folder = tmp_path / "e2e"
+    folder.mkdir()
+    for name, text in {"test_sample": source, **other_files}.items():
+        (folder / f"{name}.py").write_text(text)
     command = [sys.executable, "-m", "pytest", "-c", ROOT / "pyproject.toml", "--rootdir", tmp_path]
     return subprocess.run(
-        [*command, "-p", "tests.conftest", file, *options],
+        [*command, "-p", "tests.conftest", folder, *options],
         cwd=ROOT,
         env={"PATH": os.environ["PATH"], "OUTCOMES_FILE": str(tmp_path / "outcomes")},
         stdout=subprocess.PIPE,
@@ -105,3 +134,52 @@ def test_reruns_and_outcomes_of_workers_are_reported(tmp_path):
         "passed e2e/test_sample.py::test_it[bob@example.com]",
         "skipped e2e/test_sample.py::test_skipped",
     ]
+
+
+def test_file_that_breaks_the_shared_cluster_fails_alone(tmp_path):
+    ran = run_pytest(
+        tmp_path,
+        BREAKS,
+        conftest=FAKE_CLUSTER,
+        test_second=NEEDS_A_WHOLE_CLUSTER,
+        test_third=BREAKS_AND_REPAIRS,
+        test_very_last=BREAKS,
+    )
+    assert "test_sample.py left the shared cluster broken" in ran.stdout
+    outcomes = (tmp_path / "outcomes").read_text().splitlines()
+    assert [line for line in outcomes if not line.startswith("passed")] == [
+        "failed e2e/test_sample.py::test_it",
+        "failed e2e/test_very_last.py::test_it",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("part", "tests"),
+    [
+        ("main", ["upgrade.py::test_it", "history.py::test_it", "sample.py::test_it"]),
+        ("installation", ["install.py::test_it", "install.py::test_rare"]),
+        ("undo", ["history.py::test_rare"]),
+        ("rest", ["sample.py::test_rare"]),
+    ],
+)
+def test_part_runs_only_its_tests_and_the_longest_file_first(tmp_path, part, tests):
+    options = ["-n", "1", "--dist", "loadgroup", "--no-loadscope-reorder", "--durations=1"]
+    ran = run_pytest(
+        tmp_path,
+        ONE_IS_NIGHTLY,
+        f"--part={part}",
+        *options,
+        test_history=ONE_IS_NIGHTLY,
+        test_install=ONE_IS_NIGHTLY,
+        test_upgrade=PASSES,
+    )
+    outcomes = (tmp_path / "outcomes").read_text().splitlines()
+    assert outcomes == [f"passed e2e/test_{test}" for test in tests]
+    assert "s e2e/test_" in ran.stdout.partition("slowest files")[2]
+
+
+def test_parts_name_only_files_that_exist():
+    patterns = list(parts.SLOW_UNIT_TESTS)
+    for names in (*parts.OWN_CLUSTER.values(), *parts.NIGHTLY_TESTS.values(), parts.LONGEST):
+        patterns += [f"tests/e2e/{name}.py" for name in names]
+    assert [pattern for pattern in patterns if not any(ROOT.glob(pattern))] == []

@@ -10,6 +10,7 @@ import yaml
 
 from tests.controlplane.paths import ROOT
 from tests.controlplane.progress import Progress
+from tests.runner import parts
 from tests.runner.membership import list_tests_without_suite
 from tests.runner.release import Release, run
 from tests.runner.suites import GATE, SCHEDULED, Suite
@@ -150,6 +151,11 @@ def test_release_workflow_waits_for_the_same_suites():
     matrix = load_jobs("suites.yaml")["suite"]["strategy"]["matrix"]
     assert json.dumps(list(GATE)) in matrix["suite"]
     assert [name for name in jobs if not waits_for(jobs, name, "test")] == ["version", "test"]
+
+
+def test_release_waits_for_every_end_to_end_part():
+    for part in parts.END_TO_END:
+        assert f"PART={part}" in GATE[f"e2e-{part}"].arguments.split()
 
 
 def test_nightly_workflow_runs_the_other_suites():
