@@ -78,7 +78,7 @@ $(STAMP): requirements-dev.lock pyproject.toml
 	fi; \
 	[ -x $(PY) ] || { echo "Making $(VENV) with $$python (once, half a minute)"; "$$python" -m venv $(VENV); }
 	@$(PY) -c '$(HAS_WHEELS)' || { echo "$(VENV) needs Python 3.11 to 3.14. Remove that folder, and run make again." >&2; exit 1; }
-	@sed -n '/^uv==/,/# via/p' requirements-dev.lock | $(PIP) --require-hashes -r /dev/stdin
+	@[ -x $(VENV)/bin/uv ] || sed -n '/^uv==/,/# via/p' requirements-dev.lock | $(PIP) --require-hashes -r /dev/stdin
 	@$(call install,--require-hashes -r requirements-dev.lock) || \
 		{ echo "If a wheel is missing above, as on Alpine or an Intel Mac, use the standard Python of Debian or Ubuntu in a virtual machine." >&2; exit 1; }
 	@$(call install,--no-deps -e .)
