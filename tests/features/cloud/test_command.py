@@ -196,7 +196,9 @@ def test_new_approval_is_needed_only_if_the_terraform_plans_list_of_changes_diff
         ),
         (
             lambda desk: setattr(
-                desk, "outage", KubectlError("", '(Forbidden): User "x" cannot create')
+                desk,
+                "outage",
+                KubectlError("", 'Error from server (Forbidden): User "x" cannot create'),
             ),
             "--agent NAME",
         ),

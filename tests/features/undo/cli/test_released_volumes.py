@@ -363,7 +363,7 @@ def test_unretain_asks_first_and_reports_a_volume_that_it_cannot_change(
         unretain.unretain_command([])
 
     def fail(*_):
-        raise KubectlError("It was modified.", "(Conflict)")
+        raise KubectlError("It was modified.", "Error from server (Conflict)")
 
     monkeypatch.setattr(cluster, "run_text", fail)
     assert unretain.unretain_command(["--yes"]) == 1

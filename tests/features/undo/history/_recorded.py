@@ -115,7 +115,7 @@ class HistoryHarness:
         if query:
             return {"items": self.world.list_collection(path)}
         if path not in self.world.objects:
-            raise KubectlError("", "(NotFound)")
+            raise KubectlError("", "Error from server (NotFound)")
         return self.world.objects[path]
 
     def changes(self):

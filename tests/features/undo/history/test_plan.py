@@ -162,7 +162,7 @@ def test_json_has_no_advice_for_a_user_who_may_not_read_recorded_secrets(kept, c
 
     def deny_recorded_secrets(verb, path):
         if "countersign-history/secrets" in path:
-            raise KubectlError("", "(Forbidden)")
+            raise KubectlError("", "Error from server (Forbidden)")
         return send(verb, path)
 
     monkeypatch.setattr(kept, "send_raw_request", deny_recorded_secrets)

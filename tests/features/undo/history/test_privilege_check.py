@@ -129,7 +129,7 @@ def test_reverting_a_role_or_binding_is_flagged_only_if_it_adds_a_grant(
 
 def test_workload_is_flagged_as_privileged_if_roles_cannot_be_listed(cluster, monkeypatch):
     def forbidden(*_):
-        raise KubectlError("", "(Forbidden)")
+        raise KubectlError("", "Error from server (Forbidden)")
 
     monkeypatch.setattr(cluster, "send_raw_request", forbidden)
     assert "you may not list roles" in describe_privileges(cluster, WEB, workload())
