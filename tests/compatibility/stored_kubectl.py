@@ -9,6 +9,7 @@ avoids slow imports, and `json.dump` and `indent`, which encode in Python rather
 import fcntl
 import json
 import os
+import re
 import sys
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
@@ -27,7 +28,7 @@ def matches(document, term):
     labels = document["metadata"].get("labels", {})
     if " in " in term:
         key, values = term.split(" in ")
-        return labels.get(key) in values.strip("()").split("|")
+        return labels.get(key) in values.strip("()").split(",")
     if ">" in term:
         key, least = term.split(">")
         return int(labels.get(key, 0)) > int(least)
@@ -42,7 +43,7 @@ class Cluster:
         self.objects = objects
 
     def select(self, plural, namespace="", names=(), selector=""):
-        terms = [selector.replace(",", "|")] if " in " in selector else selector.split(",")
+        terms = re.split(r",(?![^()]*\))", selector)  # Not at the commas of `in (a,b)`.
         return [
             each
             for each in self.objects

@@ -17,6 +17,7 @@ from tests.compatibility._stored import SAMPLED, STORED
 from tests.compatibility.results import ROOT, run_script
 from tests.features.undo.cli._retained import FakeRetentionCluster
 
+OLD = "b2xk"
 NEW = "bmV3"
 """The value that the agent wrote in the samples."""
 
@@ -117,3 +118,16 @@ def test_changes_that_a_release_has_undone_stay_marked_as_undone(commit, tmp_pat
     countersign undo --by kiro -n shop-undone --yes 2>&1"""
     objects = run_on_samples(commit, script, tmp_path)
     assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}
+
+
+def test_deletion_by_a_person_that_a_release_recorded_is_restored_with_its_pvc(tmp_path):
+    objects = run_on_samples("772cfd4c", "countersign undo shop-pruned --yes 2>&1", tmp_path)
+    assert read_data(objects, "shop-pruned") == {"settings": OLD, "flags": OLD, "db": OLD}
+    [pvc] = [
+        document
+        for document in objects
+        if document["kind"] == "PersistentVolumeClaim"
+        and document["metadata"]["namespace"] == "shop-pruned"
+    ]
+    assert pvc["spec"]["volumeName"] == "shop-pruned"
+    assert pvc["metadata"]["annotations"]["serial"] == "1"
