@@ -10,27 +10,12 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import build_crd, claim, deployment, manifest, unique_name
 from tests.demo.person import ShellUser
+from tests.e2e._undoing import run_plugin, wait_for_entries
 
 
 @pytest.fixture
 def alice(cluster, tmp_path):
     return ShellUser.at(cluster.paths, "alice", tmp_path)
-
-
-def run_plugin(person, command, code=0):
-    ran = person.run(f"kubectl countersign {command}")
-    assert ran.code == code, ran.text
-    return ran.text
-
-
-def wait_for_entries(cluster, namespace, count):
-    store, label = path("configmaps", namespace="countersign-history"), "kube-countersign.dev"
-    waiting.until(
-        lambda: (
-            len(cluster.api.list(store, labelSelector=f"{label}/namespace={namespace}")) >= count
-        ),
-        "the changes were to be recorded",
-    )
 
 
 def test_undo_never_overwrites_a_rotated_secret_without_saving_a_copy(cluster, alice, tmp_path):
