@@ -314,6 +314,14 @@ def test_proxy_ignores_ctrl_c_and_is_replaced_if_it_dies(tmp_path):
         assert get(kubectl)["path"] == PATH
 
 
+def test_proxy_is_replaced_when_all_its_connections_have_timed_out(server):
+    kubectl = Kubectl(["--request-timeout=3s"], retry_pauses=(0, 0))
+    with kubectl.share_login():
+        get(kubectl)
+        server.answers += [(0, {}, "")] * 16
+        assert len(run_concurrently(*[partial(get, kubectl)] * 20)) == 20
+
+
 @pytest.mark.usefixtures("server")
 def test_proxy_does_not_outlive_a_killed_command(tmp_path):
     arguments = [sys.executable, "-c", COMMAND, "wait"]

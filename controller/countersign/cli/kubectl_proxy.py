@@ -21,7 +21,8 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from http import HTTPStatus
-from threading import Condition, Lock, Thread
+from queue import SimpleQueue
+from threading import Lock, Thread
 from typing import TYPE_CHECKING, Final, cast
 
 from countersign.cli.kubectl_text import drop_log_lines, parse_error_text
@@ -101,9 +102,8 @@ class KubectlProxy:
     ) -> None:
         if not hasattr(socket, "AF_UNIX"):
             raise ProxyUnavailableError
-        self._changed = Condition()
-        self._idle: list[_Connection] = []
-        self._open = 0
+        self._open: set[_Connection] = set()
+        self._idle: SimpleQueue[_Connection] = SimpleQueue()
         self._processes: list[subprocess.Popen[bytes]] = []
         self._timeout = timeout
         self._login_lock = Lock()
@@ -141,8 +141,9 @@ class KubectlProxy:
             if not cast("BufferedReader", proxy.stdout).readline().startswith(_READY):
                 raise ProxyUnavailableError
             for _ in range(count):
-                self._idle.append(_Connection(path, self._timeout))
-                self._open += 1
+                connection = _Connection(path, self._timeout)
+                self._open.add(connection)
+                self._idle.put(connection)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
         prompts, proxy.stderr = proxy.stderr, None  # The thread closes it.
@@ -164,20 +165,15 @@ class KubectlProxy:
         return self._send_on_idle_connection(method, path, body)
 
     def _send_on_idle_connection(self, method: str, path: str, body: bytes) -> bytes | Status:
-        with self._changed:
-            self._changed.wait_for(lambda: self._idle or not self._open)
-            if self._stopped or not self._idle:
-                return self._stopped or _ENDED
-            connection = self._idle.pop()
+        connection = self._idle.get()
         try:
-            return self._exchange(connection, method, path, body)
+            return self._stopped or self._exchange(connection, method, path, body)
         finally:
-            with self._changed:
-                if connection.sock:
-                    self._idle.append(connection)
-                else:
-                    self._open -= 1
-                self._changed.notify_all()
+            if not connection.sock:
+                self._open.discard(connection)
+            # The last one stays although it is closed, so that the waiting requests fail.
+            if connection.sock or not self._open:
+                self._idle.put(connection)
 
     def _exchange(
         self, connection: _Connection, method: str, path: str, body: bytes
@@ -205,13 +201,13 @@ class KubectlProxy:
 
     def close(self) -> None:
         self.stop(_ENDED)
-        for connection in self._idle:
-            connection.close()
         for watchdog in self._processes[1:]:
             watchdog.wait()
         for proxy in self._processes[:1]:
             with proxy:
                 proxy.kill()
+        for connection in list(self._open):
+            connection.close()
 
 
 def _forward_prompts(stderr: "BufferedReader") -> None:
