@@ -41,11 +41,11 @@ def describe_privileges(cluster, place, wanted, live=None):
 @pytest.mark.parametrize(
     ("place", "wanted", "why"),
     [
-        (WEB, workload(serviceAccountName="strong"), "the agent rule Workload"),
-        (WEB, workload(serviceAccount="strong"), "the agent rule Workload"),
-        (WEB, workload(serviceAccountName="", serviceAccount="strong"), "the agent rule Workload"),
+        (WEB, workload(serviceAccountName="strong"), "the rule Workload"),
+        (WEB, workload(serviceAccount="strong"), "the rule Workload"),
+        (WEB, workload(serviceAccountName="", serviceAccount="strong"), "the rule Workload"),
         (WEB._replace(namespace="agents"), workload(serviceAccountName="kiro"), "Workload"),
-        (WEB, workload(hostPID=True), "the agent rule NodeAccess"),
+        (WEB, workload(hostPID=True), "the rule NodeAccess"),
         (
             ObjectLocation(RBAC, "v1", "rolebindings", "payments", "x"),
             binding("all", "mine"),
@@ -62,7 +62,7 @@ def describe_privileges(cluster, place, wanted, live=None):
                 "type": "kubernetes.io/service-account-token",
                 "metadata": {"annotations": {"kubernetes.io/service-account.name": "strong"}},
             },
-            "the agent rule TokenSecret",
+            "the rule TokenSecret",
         ),
         (
             ObjectLocation("sparkoperator.k8s.io", "v1", "sparkapplications", "payments", "x"),
