@@ -1,5 +1,5 @@
 """`make bench`: what a decision costs the webhook, what an agent waits for a refusal, how soon
-something new is in force, what everybody else pays.
+something new is in force, what everybody else pays, and how long a restore takes.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
 `tamper`, `history`, `volumes`, `deletions` and `stored-log`. It fails only on a wrong answer, or on a ratio to a baseline from
@@ -30,6 +30,7 @@ from tests.bench import (
     large,
     memory,
     refusals,
+    restore,
     stored_log,
     tamper,
     volumes,
@@ -95,6 +96,7 @@ def main(names: Sequence[str]) -> int:
         "bystanders": bystanders.main,
         "memory": memory.main,
         "large-namespace": large.namespace_main,
+        "restore": restore.main,
         "large-cluster": large.cluster_main,
         "tamper": tamper.main,
         "history": history.main,

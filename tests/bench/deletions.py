@@ -6,9 +6,7 @@ The same requests go in turn to two control planes with Countersign, of which on
 import sys
 import time
 from contextlib import ExitStack, nullcontext
-from pathlib import Path
 from statistics import mean, median
-from tempfile import TemporaryDirectory
 
 from tests.bench.bystanders import REQUESTS, build_request_steps, start_control_plane
 from tests.bench.large import MEMORY_LIMIT
@@ -18,7 +16,6 @@ from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
 from tests.e2e._recording import wait_until_recording, webhook_dead, webhook_frozen
 
 _KINDS = {"configmaps": "ConfigMap", "secrets": "Secret"}
@@ -36,7 +33,7 @@ def main() -> int:
             for count in (200, 2000):
                 _delete_namespace(plain, count, "without the setting")
         for count in (200, 2000):
-            _restore_namespace(recording, _delete_namespace(recording, count, "recorded"), count)
+            _delete_namespace(recording, count, "recorded")
         webhook = int((recording.paths.run / "webhook").read_text().split()[0])
         report_figure("the webhook's peak memory", peak_megabytes(webhook), MEMORY_LIMIT, "MiB")
         _delete_namespace(recording, 200, "with a dead webhook", webhook_dead)
@@ -83,15 +80,3 @@ def _delete_namespace(cluster, count, how, outage=nullcontext):
         cluster.delete_namespace("alice", name).passed()
         cluster.api.wait_gone(path("namespaces", name), timeout=900)
         print(f"  deleting {count} objects, {how}: {time.monotonic() - began:.0f} s", flush=True)
-    return name
-
-
-def _restore_namespace(cluster, name, count):
-    with TemporaryDirectory() as home:
-        person = ShellUser.at(cluster.paths, "alice", Path(home))
-        began = time.monotonic()
-        ran = person.run(f"kubectl countersign undo {name} --yes", timeout=1800)
-        print(f"  restoring {count} objects: {time.monotonic() - began:.0f} s", flush=True)
-    found = [each for plural in _KINDS for each in cluster.api.list(path(plural, namespace=name))]
-    if ran.code or sum(each["data"] == _DATA for each in found) != count:
-        raise BenchError(f"undo did not restore all objects:\n{ran.text[-2000:]}")

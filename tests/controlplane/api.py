@@ -156,7 +156,7 @@ class ApiError(HarnessError):
         super().__init__(f"{what}: {self.status} {self.reason}: {self.message}")
 
 
-def _build_tls_context(credentials: Credentials) -> ssl.SSLContext:
+def build_tls_context(credentials: Credentials) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=credentials.server.authority.decode())
     if credentials.pair is not None:
         credentials.pair.load_into(context)
@@ -171,7 +171,7 @@ class Api:
         self.user = credentials.user
         self._client = httpx.Client(
             base_url=credentials.server.url,
-            verify=_build_tls_context(credentials),
+            verify=build_tls_context(credentials),
             headers=headers,
             timeout=timeout,
             trust_env=False,
