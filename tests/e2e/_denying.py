@@ -1,4 +1,4 @@
-"""Somebody else's admission policy, which denies the operator's writes."""
+"""Somebody else's admission policies, which deny our writes."""
 
 from contextlib import contextmanager
 
@@ -7,10 +7,8 @@ from tests.controlplane.objects import manifest, unique_name
 from tests.controlplane.sentinel import wait_for_admission_reload
 
 
-@contextmanager
 def deny_writes(cluster, resource):
     """Denies every write of our webhook configuration of this kind."""
-    name = unique_name("provider")
     rule = {
         "apiGroups": ["admissionregistration.k8s.io"],
         "apiVersions": ["*"],
@@ -18,7 +16,25 @@ def deny_writes(cluster, resource):
         "resources": [resource],
         "resourceNames": ["countersign", "countersign-label"],
     }
-    spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]}
+    return _enforce(cluster, rule, {"expression": "false"})
+
+
+def deny_images(cluster, namespace, image):
+    """Denies the Deployments with this image in this namespace."""
+    rule = {
+        "apiGroups": ["apps"],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE", "UPDATE"],
+        "resources": ["deployments"],
+    }
+    expression = f"request.namespace != '{namespace}' || object.spec.template.spec.containers[0].image != '{image}'"
+    return _enforce(cluster, rule, {"expression": expression, "message": "It is withdrawn."})
+
+
+@contextmanager
+def _enforce(cluster, rule, validation):
+    name = unique_name("provider")
+    spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]}
     policy = manifest("ValidatingAdmissionPolicy", name, spec)
     bound = {"policyName": name, "validationActions": ["Deny"]}
     binding = manifest("ValidatingAdmissionPolicyBinding", name, bound)

@@ -192,7 +192,8 @@ def test_restored_services_keep_their_ips_and_ports_unless_taken(cluster, tmp_pa
         "web",
         "port",
     }
-    assert f"Service {name}/port was restored with new node ports, because another" in ran.text
+    ports = f"node port {after['port']['ports'][0]['nodePort']} instead of {port['port']}"
+    assert f"Service {name}/port was restored with {ports}, because another" in ran.text
 
 
 @pytest.mark.timeout(300)

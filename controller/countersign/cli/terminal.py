@@ -10,8 +10,10 @@ import sys
 import textwrap
 import unicodedata
 from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager
 from typing import NamedTuple, TextIO
 
+from countersign.cli.progress import ProgressLine
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_for_display
 
@@ -76,11 +78,17 @@ class Terminal:
     def __init__(self, out: TextIO | None = None, typed: TextIO | None = None) -> None:
         self._out = _replace_encoding_errors(sys.stdout if out is None else out)
         self._typed = sys.stdin if typed is None else typed
-        self._colour = (
-            self._out.isatty()
-            and not os.environ.get("NO_COLOR")
-            and os.environ.get("TERM") != "dumb"
-        )
+        is_capable = self._out.isatty() and os.environ.get("TERM") != "dumb"
+        self._colour = is_capable and not os.environ.get("NO_COLOR")
+        self._progress = ProgressLine(self._out, can_redraw=is_capable)
+
+    def show_progress(self) -> AbstractContextManager[None]:
+        """In this block, the text of `set_progress` is shown if the command takes long."""
+        return self._progress.keep_updating()
+
+    def set_progress(self, text: str) -> None:
+        """Says what the command is doing now, or with "" that it says so itself."""
+        self._progress.text = sanitize_for_display(text)
 
     @property
     def is_tty(self) -> bool:
@@ -100,8 +108,9 @@ class Terminal:
 
     def print_line(self, *parts: Part) -> None:
         """Prints the parts and a newline, and flushes, since the program may block afterwards."""
-        self._out.write("".join(map(self._render_styled_text, parts)) + "\n")
-        self._out.flush()
+        with self._progress.hide():
+            self._out.write("".join(map(self._render_styled_text, parts)) + "\n")
+            self._out.flush()
 
     def print_table(self, titles: Sequence[str], rows: Sequence[Sequence[Part]]) -> None:
         """Print a table in kubectl's format. Untrusted text in a cell cannot start a new line."""
@@ -115,7 +124,8 @@ class Terminal:
                 self._render_styled_text(cell) + " " * (width - len(_get_plain_text(cell)))
                 for cell, width in zip(line, widths, strict=True)
             ]
-            self._out.write("   ".join(cells).rstrip() + "\n")
+            with self._progress.hide():
+                self._out.write("   ".join(cells).rstrip() + "\n")
 
     def print_titled_rows(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
         """Print rows that each have a title and lines.
@@ -155,9 +165,10 @@ class Terminal:
             raise NoTerminalError(
                 "This command asks a person for confirmation, so it needs an interactive terminal. Run it in one."
             )
-        self._out.write(self._render_styled_text(question))
-        self._out.flush()
-        line = _replace_encoding_errors(self._typed).readline()
+        with self._progress.hide():
+            self._out.write(self._render_styled_text(question))
+            self._out.flush()
+            line = _replace_encoding_errors(self._typed).readline()
         if not line:
             self._out.write("\n")
             raise NoTerminalError(

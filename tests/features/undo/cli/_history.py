@@ -38,6 +38,7 @@ RBAC = "rbac.authorization.k8s.io"
 FORBIDDEN = 'Error from server (Forbidden): User "dan" cannot get resource "things"'
 NOT_SERVED = "Error from server (NotFound): the server could not find the requested resource"
 CONFLICT = "Error from server (Conflict): the object has been modified"
+IMMUTABLE = 'The ConfigMap "settings" is invalid: data: Forbidden: field is immutable'
 _APIS = {
     **dict.fromkeys(("Deployment", "StatefulSet"), "apps/v1"),
     **dict.fromkeys(("Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"), f"{RBAC}/v1"),

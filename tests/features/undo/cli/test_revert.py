@@ -5,12 +5,14 @@ import re
 import pytest
 
 from countersign.cli.kubectl import KubectlError
+from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.apply import journal
 from countersign.features.undo.volumes.record import LOST_KEY
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._history import (
     CONFLICT,
     FORBIDDEN,
+    IMMUTABLE,
     STORE,
     build,
     build_binding,
@@ -117,14 +119,16 @@ def test_selection_without_changes_suggests_those_that_have_some(shop):
     assert (shop.undo(by="kyro"), "--by kiro -n shop (1)" in shop.shown) == (0, True)
 
 
-def test_undo_reads_many_objects_in_many_namespaces(shop):
+def test_undo_reads_many_objects_in_many_namespaces(shop, monkeypatch):
+    progress = []
+    monkeypatch.setattr(Terminal, "set_progress", lambda _, text: progress.append(text))
     for number in range(6):
         shop.add_namespace(f"n{number}")
         change(shop, build("ConfigMap", "settings", f"n{number}", data={"a": "1"}))
     for number in range(101):
         shop.lose(f"c{number}")
     assert shop.undo() == 0
-    assert "Processed 107 of 107 objects" in shop.shown
+    assert "Applying the plan: 107 of 107 objects ..." in progress
     assert "107 restored" in shop.shown
 
 
@@ -312,7 +316,7 @@ def test_immutable_newer_object_is_deleted_only_with_the_flag(shop):
 
     def keep_immutable(document):
         if document["metadata"]["uid"] == uid:
-            raise KubectlError("invalid", "ConfigMap is invalid: data: field is immutable")
+            raise KubectlError(IMMUTABLE, IMMUTABLE)
 
     shop.mutate = keep_immutable
     assert (shop.undo(), shop.calls, "immutable fields differ" in shop.shown) == (1, [], True)
@@ -331,7 +335,7 @@ def test_immutable_newer_object_that_owns_a_pvc_is_not_deleted(shop, depth):
         owner = shop.create(owned)
 
     def keep_immutable(_document):
-        raise KubectlError("invalid", "ConfigMap is invalid: data: field is immutable")
+        raise KubectlError(IMMUTABLE, IMMUTABLE)
 
     shop.mutate = keep_immutable
     assert (shop.undo(replace=True), shop.calls) == (1, [])
@@ -351,29 +355,6 @@ def test_replacing_a_stateful_set_removes_no_pod_whose_pvc_would_go(shop, newer,
     recreate(shop, build("StatefulSet", "db", spec=spec), KIRO, spec=newer)
     assert ("could delete data" in shop.changes()) != is_replaced
     assert (shop.undo(privileged=True), bool(shop.calls)) == (int(not is_replaced), is_replaced)
-
-
-@pytest.mark.parametrize(
-    ("taken", "said"),
-    [
-        (["clusterIP"], "a new cluster IP,"),
-        (["nodePort"], "with new node ports"),
-        (["clusterIP", "nodePort"], "IP and new node ports"),
-    ],
-)
-def test_service_keeps_the_addresses_that_are_still_free(shop, taken, said):
-    spec = {"clusterIP": "10.0.0.1", "ports": [{"port": 80, "nodePort": 30000}]}
-    spec["selector"] = {"app": "web"}
-    shop.delete(shop.create(build("Service", "web", spec=spec)))
-
-    def allocate(document):
-        asked = document["spec"] | document["spec"]["ports"][0]
-        if any(asked[each] for each in taken):
-            raise KubectlError("taken", "is already allocated")
-        document["spec"].pop("healthCheckNodePort", None)
-
-    shop.mutate = allocate
-    assert (shop.undo(), said in shop.shown) == (0, True)
 
 
 def test_without_a_copy_undo_continues_unless_something_would_be_lost(shop):

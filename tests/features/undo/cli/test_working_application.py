@@ -16,7 +16,7 @@ from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from tests.features.undo.cli._history import CONFLICT, FORBIDDEN, STORE, build, refer_to
+from tests.features.undo.cli._history import CONFLICT, FORBIDDEN, IMMUTABLE, STORE, build, refer_to
 from tests.features.undo.cli._retained import HOME, MARK
 from tests.support.objects import HOUR, NOW
 
@@ -426,7 +426,7 @@ def overwrite_immutably(shop):
 
     def deny_update(document):
         if get_uid(document) == get_uid(settings):
-            raise KubectlError("invalid", "ConfigMap is invalid: data: field is immutable")
+            raise KubectlError(IMMUTABLE, IMMUTABLE)
 
     shop.mutate = deny_update
     return settings

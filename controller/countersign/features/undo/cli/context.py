@@ -14,6 +14,7 @@ class UndoOptions(NamedTuple):
     """The flags of `undo`."""
 
     yes: bool = False
+    dry_run: bool = False
     created: bool = False
     into_existing: bool = False
     replace: bool = False

@@ -19,6 +19,10 @@ _POLLS_BETWEEN_EXPLANATIONS: Final = 10
 _MAX_POLLS: Final = 240
 
 
+class WaitTimeoutError(CountersignError):
+    """What a command waits for has not happened in two minutes."""
+
+
 def wait_until(
     terminal: Terminal,
     is_done: Callable[[], bool],
@@ -26,7 +30,7 @@ def wait_until(
     timeout_advice: str,
     explain: Callable[[], Iterable[str]] = list,
 ) -> None:
-    """Polls until `is_done` returns true. Raises CountersignError after two minutes.
+    """Polls until `is_done` returns true. Raises WaitTimeoutError after two minutes.
 
     If that takes long, it prints what it waits for, and each new line that `explain` returns.
     """
@@ -42,7 +46,7 @@ def wait_until(
                     said.add(line)
                     terminal.print_line(style_yellow(line))
         time.sleep(_POLL_SECONDS)
-    raise CountersignError(
+    raise WaitTimeoutError(
         f"Timed out after two minutes while waiting until {description}. {timeout_advice}"
     )
 

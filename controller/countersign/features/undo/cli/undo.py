@@ -65,6 +65,10 @@ def undo_command(arguments: Sequence[str]) -> int:
             ["--accept-loss"],
             "overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
         ),
+        (
+            ["--dry-run"],
+            "print the plan and what would stay missing, change nothing, and exit with 1 if anything would",
+        ),
     ):
         parser.add_argument(*flags, action="store_true", help=does)
     parser.add_argument(
@@ -88,7 +92,11 @@ def undo_command(arguments: Sequence[str]) -> int:
     choice = HistoryFilter(options.by, options.since, options.namespace, options.name)
     wishes = UndoOptions(*(getattr(options, each) for each in UndoOptions._fields))
     command = shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])
-    with cluster.share_login(), explain_permission_errors(cluster, command):
+    with (
+        cluster.share_login(),
+        terminal.show_progress(),
+        explain_permission_errors(cluster, command),
+    ):
         if not any(choice):
             print_restorable_deletions(cluster, terminal, now)
             return 0
@@ -107,6 +115,9 @@ def _parse_arguments(
     others: list[str] = []
     timeout = None
     for word in arguments:
+        if word in ("--dry-run=client", "--dry-run=server"):  # kubectl's spellings
+            others.append("--dry-run")
+            continue
         if others[-1:] == ["--wait"] and re.match(durations.PATTERN, word):
             parser.error(f"argument --wait: write the duration with an equals sign: --wait={word}")
         if not word.startswith("--wait="):

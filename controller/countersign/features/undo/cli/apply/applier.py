@@ -1,7 +1,17 @@
-"""Applies a plan, stage by stage (order.py). The functions raise CountersignError."""
+"""Applies a plan, stage by stage (order.py). The functions raise CountersignError.
 
+After Ctrl-C no new step starts. The replacements that have begun are finished, and the created
+objects are recorded, so that the run can be continued or reversed. A second Ctrl-C exits at once.
+"""
+
+import os
+import signal
+import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final
 
+from countersign.cli.interrupts import EXIT_INTERRUPTED, on_interrupt
 from countersign.features.undo.cli.apply.claims import delete_newer_claims, restore_claims
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.order import Stage, find_missing_prerequisite, find_stage
@@ -12,11 +22,14 @@ from countersign.features.undo.cli.dialog import wait_until
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.cli.read.live import is_deleted, read_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_mapping, get_name, get_uid, is_terminating
 from countersign.kube.errors import CountersignError
+
+_STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctrl-C again.\n"
 
 
 def apply_plan(
@@ -24,6 +37,29 @@ def apply_plan(
 ) -> Mapping[ObjectLocation, UndoStep]:
     """Returns the steps that failed. Each was reported when it did."""
     writer = Writer(context, journal, plan.steps)
+
+    def stop() -> None:
+        signal.signal(signal.SIGINT, lambda *_: sys.exit(EXIT_INTERRUPTED))
+        # This handler may have interrupted a write to sys.stderr.
+        with suppress(OSError):
+            os.write(2, _STOPPING)
+        raise KeyboardInterrupt
+
+    with on_interrupt(stop):
+        try:
+            _apply_steps(context, plan, journal, writer)
+            writer.record_creations()
+            writer.hand_over_objects()
+        except (KeyboardInterrupt, CountersignError):
+            # The objects keep our field manager, so the next run finishes them.
+            writer.record_creations()
+            raise
+        finally:
+            writer.report_unfinished_replacements()
+    return writer.failed
+
+
+def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Writer) -> None:
     for step in plan.steps:
         if step.action is UndoAction.CANNOT:
             writer.fail(step, *step.obstacles)
@@ -32,21 +68,44 @@ def apply_plan(
     for record in plan.records:
         request_volumes(context.cluster, record, namespaces)
     revoke_approvals(context, _find_approvals_to_revoke(context, journal, steps, namespaces))
-    deleted = delete_newer_claims(context, writer, writer.drop_failed(plan.steps))
-    steps = list({each.place: each for each in (*steps, *deleted)}.values())
+    try:
+        deleted = delete_newer_claims(context, writer, writer.drop_failed(plan.steps))
+        _apply_stages(context, writer, [*steps, *deleted], namespaces)
+    except KeyboardInterrupt:
+        begun = writer.wait_for_free_names(writer.list_begun_replacements())
+        _apply_stages(context, writer, [*_list_claims_of(begun, steps), *begun], namespaces)
+        raise
+
+
+def _apply_stages(
+    context: Context, writer: Writer, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
+) -> None:
+    """Of several steps for one object, the last one counts."""
+    steps = list({step.place: step for step in steps}.values())
     for stage in Stage:
-        batch = [each for each in writer.drop_failed(steps) if find_stage(each) is stage]
+        batch = [step for step in writer.drop_failed(steps) if find_stage(step) is stage]
         failed = list(writer.failed.values())
+        failed_claims = [step for step in failed if step.is_claim]
         for step in batch:
-            if missing := find_missing_prerequisite(step, failed):
+            # A replaced workload was running without the restrictions that have failed.
+            is_replaced = step.place in writer.replacements.missing
+            if missing := find_missing_prerequisite(step, failed_claims if is_replaced else failed):
                 writer.fail(step, missing)
         if stage is Stage.CLAIMS:
             restore_claims(context, writer, batch, namespaces)
         elif stage is not Stage.NAMESPACES:
             writer.apply(batch)
             _wait_for_quotas(context, writer.drop_failed(batch))
-    writer.finish()
-    return writer.failed
+
+
+def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """The steps that restore their PVCs, which they would otherwise create empty."""
+    claims = []
+    for step in steps:
+        if step.is_claim and any(may_use_claim(user.wanted, step.place) for user in workloads):
+            is_replaced = step.action is UndoAction.REPLACE
+            claims.append(step.take(UndoAction.RESTORE) if is_replaced else step)
+    return claims
 
 
 def _create_namespaces(

@@ -5,7 +5,9 @@ from functools import partial
 
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
+from countersign.features.undo.cli.apply.order import find_missing_prerequisite
 from countersign.features.undo.cli.apply.records import request_volumes
+from countersign.features.undo.cli.apply.replacement import UnsafeReplacementError
 from countersign.features.undo.cli.apply.writer import Writer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
@@ -40,13 +42,27 @@ def delete_newer_claims(
         and each.place.group == "apps"
         and any(may_use_claim(each.live, claim.place) for claim in claims)
     ]
-    doomed = writer.save_for_replacement([*users, *claims])
+    group = [*users, *claims]
+    try:
+        _check_other_claims(users, writer)
+        doomed = writer.replacements.prepare(group)
+    except UnsafeReplacementError as error:
+        for step in group:
+            writer.fail(step, *error.reasons)
+        return []
     for claim in doomed:
         if claim.is_claim and get_volume_name(claim.live):
             _retain_newer_volume(context, claim)
-    for step in doomed:
-        writer.delete(step)
-    return writer.wait_for_free_names([each.take(UndoAction.RESTORE) for each in doomed])
+    writer.replacements.delete(doomed)
+    return writer.wait_for_free_names(writer.list_begun_replacements())
+
+
+def _check_other_claims(users: Sequence[UndoStep], writer: Writer) -> None:
+    """A workload is not created again if another of its PVCs cannot be restored."""
+    failed = [step for step in writer.failed.values() if step.is_claim]
+    for user in users:
+        if missing := find_missing_prerequisite(user.take(UndoAction.RESTORE), failed):
+            raise UnsafeReplacementError(user, missing)
 
 
 def _retain_newer_volume(context: Context, claim: UndoStep) -> None:

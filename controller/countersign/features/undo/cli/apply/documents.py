@@ -8,6 +8,7 @@ from countersign.features.undo.cli.apply.field_managers import (
     get_field_manager_key,
     restore_field_managers,
 )
+from countersign.features.undo.cli.apply.services import keep_immutable_values
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.entry import UNDO_FIELD_MANAGER
 from countersign.features.undo.history.fields import is_countersign_metadata_key
@@ -46,22 +47,6 @@ def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
     return made
 
 
-def list_address_fallbacks(service: JsonObject) -> list[tuple[str, JsonObject]]:
-    """Versions of a Service that give up more and more of its addresses, with what each gets."""
-    address: Json = {"clusterIP": None, "clusterIPs": None}
-    ports = {
-        "ports": [{**port, "nodePort": None} for port in get_list(service, "spec", "ports")],
-        "healthCheckNodePort": None,
-    }
-    changes = {
-        "a new cluster IP": address,
-        "new node ports": ports,
-        "a new cluster IP and new node ports": address | ports,
-    }
-    spec = get_mapping(service, "spec")
-    return [(what, {**service, "spec": {**spec, **changed}}) for what, changed in changes.items()]
-
-
 def build_update(step: UndoStep) -> JsonObject:
     """A replacement has the old contents, labels and annotations, and the live other metadata.
 
@@ -76,18 +61,23 @@ def build_update(step: UndoStep) -> JsonObject:
         ours = {key: value for key, value in live.items() if is_countersign_metadata_key(key)}
         metadata[member] = get_string_map(made, "metadata", member) | ours
     made["metadata"] = metadata
-    if step.place.qualified_resource == "services":  # A Service's cluster IP is immutable.
-        addresses = {key: step.live["spec"].get(key) for key in ("clusterIP", "clusterIPs")}
-        made["spec"] = {**get_mapping(made, "spec"), **addresses}
+    if step.place.qualified_resource == "services":
+        made["spec"] = keep_immutable_values(made, step.live)
     return made
 
 
 def set_old_status(step: UndoStep, live: Json) -> None:
-    """The live object's conditions stay, since its controller has just written them."""
-    newer = get_list(live, "status", "conditions")
+    """A status that a controller has written since the restore stays, since it is the true one.
+
+    A paused controller waits for the old status, and only its conditions stay.
+    """
+    newer = get_mapping(live, "status")
+    before = get_mapping(step.live, "status") if step.action is UndoAction.REPLACE else {}
+    if newer not in ({}, before) and not is_created_paused(step):
+        return
     live["status"] = dict(get_mapping(step.wanted, "status"))
-    if newer:
-        live["status"]["conditions"] = newer
+    if newer.get("conditions"):
+        live["status"]["conditions"] = newer["conditions"]
 
 
 def hand_over(step: UndoStep, live: Json) -> None:

@@ -72,6 +72,13 @@ class UndoJournal:
 
         Returns the objects that could not be recorded. `fault` says why.
         """
+        if not writes:
+            return set()
+        # Ctrl-C does not interrupt that thread, so no entry is left without its body.
+        unsaved: set[ObjectLocation] = run_concurrently(partial(self._record_writes, writes))[0]
+        return unsaved
+
+    def _record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
         if not self._store.is_on:
             return {step.place for step, _, _ in writes}
         entries = []

@@ -1,9 +1,9 @@
 """Writes single steps. Whatever a step overwrites or deletes is saved first."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from copy import deepcopy
 from functools import partial
+from itertools import count
 from typing import Final
 
 from countersign.api.names import RBAC
@@ -14,50 +14,48 @@ from countersign.features.undo.cli.apply.documents import (
     build_update,
     hand_over,
     is_created_paused,
-    list_address_fallbacks,
     set_old_status,
 )
 from countersign.features.undo.cli.apply.journal import PlannedWrite, UndoJournal
 from countersign.features.undo.cli.apply.owners import Owners
+from countersign.features.undo.cli.apply.quotas import is_quota_denial
+from countersign.features.undo.cli.apply.replacement import Replacements, UnsafeReplacementError
+from countersign.features.undo.cli.apply.requests import (
+    MAX_ATTEMPTS,
+    delete_object,
+    edit_object,
+    write_object,
+)
+from countersign.features.undo.cli.apply.services import describe_other_values, is_load_balancer
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.dialog import wait_until
-from countersign.features.undo.cli.plan.claims import explain_danger_to_claims
+from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.reasons import Cause, Reason, describe_reasons
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
-from countersign.features.undo.cli.read.dependents import find_owners_of_claims, read_dependents
 from countersign.features.undo.cli.read.live import (
     get_object_or_empty,
-    read_live_objects,
+    is_deleted,
     try_reading_live_objects,
 )
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,
-    UNDO_FIELD_MANAGER,
     UPDATE,
     ObjectLocation,
 )
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import (
-    Json,
     JsonObject,
     get_mapping,
     get_owner_uids,
-    get_string,
     get_uid,
     is_terminating,
 )
-from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
 
-_FIELD_MANAGER_QUERY: Final = f"?fieldManager={UNDO_FIELD_MANAGER}"
-_MAX_ATTEMPTS: Final = 8
 _BATCH_SIZE: Final = 100
-# The API server's error text when another Service has the cluster IP or node port.
-_ALREADY_ALLOCATED: Final = "is already allocated"
 _RECREATABLE_KINDS: Final = (
     "secrets",
     "configmaps",
@@ -79,7 +77,11 @@ class Writer:
         self._options = context.options
         self._journal = journal
         self._owners = Owners(context, steps)
-        self._written: list[tuple[UndoStep, JsonObject]] = []
+        self._written: dict[ObjectLocation, tuple[UndoStep, JsonObject]] = {}
+        self._has_recorded_creations = False
+        self._total = sum(step.writes for step in steps)
+        self._numbers = count(1)
+        self.replacements = Replacements(context, journal, self._owners)
         self.failed: dict[ObjectLocation, UndoStep] = {}
 
     def fail(self, step: UndoStep, *reasons: Reason) -> None:
@@ -95,14 +97,17 @@ class Writer:
         return [each for each in steps if each.place not in self.failed]
 
     def apply(self, steps: Sequence[UndoStep]) -> None:
+        """It skips the objects that it has written already."""
+
+        def apply_and_count(step: UndoStep) -> None:
+            self._apply_step(step)
+            done = min(next(self._numbers), self._total)
+            self._terminal.set_progress(f"Applying the plan: {done} of {self._total} objects ...")
+
+        steps = [step for step in steps if step.place not in self._written]
         for start in range(0, len(steps), _BATCH_SIZE):
-            batch = steps[start : start + _BATCH_SIZE]
-            saved = self._save(self.drop_failed(batch))
-            run_concurrently(*(partial(self._apply_step, each) for each in saved))
-            if len(steps) > _BATCH_SIZE:
-                self._terminal.print_line(
-                    f"Processed {start + len(batch)} of {len(steps)} objects in this stage ..."
-                )
+            saved = self._save(self.drop_failed(steps[start : start + _BATCH_SIZE]))
+            run_concurrently(*(partial(apply_and_count, step) for step in saved))
 
     def wait_for_free_names(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Waits for the terminating objects that the steps recreate, and fails those that stay."""
@@ -119,7 +124,7 @@ class Writer:
 
         names = format_truncated_list(sorted(each.display_name for each in ending), 5)
         explain = partial(explain_blocked_deletions, self._cluster, stuck.values())
-        with suppress(CountersignError):
+        with suppress(WaitTimeoutError):
             wait_until(
                 self._terminal, are_gone, f"the deletion of {names} is complete", "", explain
             )
@@ -129,76 +134,37 @@ class Writer:
                 self.fail(step, Cause.STILL_TERMINATING.of())
         return self.drop_failed(steps)
 
-    def save_for_replacement(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
-        """Saves the live objects and all that they own, and returns the steps that delete them.
+    def list_begun_replacements(self) -> list[UndoStep]:
+        """The steps that create what was deleted for a replacement, and is still missing."""
+        return self.drop_failed(self.replacements.missing.values())
 
-        If that would lose anything, the steps fail instead. The caller retains the volumes of the
-        PVCs among them. Raises KubectlError.
-        """
-        retained = [get_uid(each.live) for each in steps if each.is_claim]
-        for step in (each for each in steps if not each.is_claim):
-            owners = find_owners_of_claims(self._cluster, step.place.namespace, ignored=retained)
-            if danger := explain_danger_to_claims(step.live, owners):
-                return self._refuse_replacement(steps, step, danger)
-        try:
-            owned = read_dependents(self._cluster, [each.live for each in steps])
-        except KubectlError as error:
-            if not self._options.accept_loss:
-                why = Cause.DEPENDENTS_UNKNOWN.of(str(error))
-                return self._refuse_replacement(steps, steps[0], why)
-            owned = {}
-        live = read_live_objects(self._cluster, (each.place for each in steps))
-        doomed = [
-            each._replace(action=UndoAction.DELETE, live=live[each.place] or each.live)
-            for each in steps
-        ]
-        others = [
-            doomed[0]._replace(place=each, live=owned[each]) for each in owned if each not in live
-        ]
-        for other in others:
-            if other.is_claim:
-                return self._refuse_replacement(steps, steps[0], Cause.OWNS_CLAIMS.of())
-        unsaved = self._journal.record_writes([(each, DELETE, {}) for each in (*others, *doomed)])
-        for step in (*others, *doomed):
-            if step.place in unsaved and not self._options.accept_loss:
-                return self._refuse_replacement(
-                    steps, step, Cause.NOT_SAVED.of(self._journal.fault)
-                )
-        for other in others:
-            self._terminal.print_line(
-                f"Deleted with its replaced owner: {other.place.display_name}."
-            )
-        return doomed
+    def report_unfinished_replacements(self) -> None:
+        for place in sorted(self.replacements.missing):
+            line = f"Deleted for its replacement, and not created again: {place.display_name}."
+            self._terminal.print_line(style_red(line))
 
-    def _refuse_replacement(
-        self, steps: Sequence[UndoStep], culprit: UndoStep, reason: Reason
-    ) -> list[UndoStep]:
-        for step in steps:
-            self.fail(step, Cause.NOT_REPLACED.of(culprit.place.display_name), reason)
-        return []
+    def record_creations(self) -> None:
+        """Adds them to the history, once, so that this undo can be reversed."""
+        if self._has_recorded_creations:
+            return
+        self._terminal.set_progress("Recording the restored objects in the history ...")
+        creations: list[PlannedWrite] = []
+        for step, written in self._written.values():
+            if self._has_created(step, written):
+                creations.append((step._replace(live={}), CREATE, written))
+        self._has_recorded_creations = True
+        self._journal.record_writes(creations)
 
-    def delete(self, step: UndoStep) -> None:
-        """Deletes the version that was saved. Raises KubectlError."""
-        saved = {key: get_string(step.live, "metadata", key) for key in ("uid", "resourceVersion")}
-        if step.is_claim:  # Its owner may just have been deleted, and its data is in its volume.
-            del saved["resourceVersion"]
-        options = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Background"}
-        try:
-            self._cluster.send_raw_request(
-                "delete", step.place.api_path, {**options, "preconditions": saved}
-            )
-        except KubectlError as error:
-            if not error.is_not_found:
-                raise
-        self._owners.note(step.place, {})
+    def hand_over_objects(self) -> None:
+        """Gives the written objects back to their owners and field managers."""
+        numbers = count(1)
 
-    def finish(self) -> None:
-        """Records the created objects in the history, and restores owners and field managers."""
-        created = [each for each in self._written if self._has_created(*each)]
-        self._journal.record_writes(
-            [(step._replace(live={}), CREATE, made) for step, made in created]
-        )
-        run_concurrently(*(partial(self._finish_object, *each) for each in self._written))
+        def finish_and_count(step: UndoStep, written: JsonObject) -> None:
+            self._finish_object(step, written)
+            counts = f"{next(numbers)} of {len(self._written)}"
+            self._terminal.set_progress(f"Restoring owners and field managers: {counts} ...")
+
+        run_concurrently(*(partial(finish_and_count, *pair) for pair in self._written.values()))
 
     def _has_created(self, step: UndoStep, written: JsonObject) -> bool:
         """Whether this undo, or the interrupted one that it finishes, has created the object."""
@@ -224,13 +190,16 @@ class Writer:
                 self._terminal.print_line(style_yellow(warning))
         return self.drop_failed(steps)
 
-    def _apply_step(self, step: UndoStep, attempts: int = _MAX_ATTEMPTS) -> None:
+    def _apply_step(self, step: UndoStep, attempts: int = MAX_ATTEMPTS) -> None:
         try:
             if step.action is UndoAction.DELETE:
-                self.delete(step)
+                delete_object(self._cluster, step)
+                self._note(step.place, {})
             elif written := self._write(step):
-                self._owners.note(step.place, written)
-                self._written.append((step, self._restore_status(step, written)))
+                self._note(step.place, written)
+                self._written[step.place] = (step, self._restore_status(step, written))
+        except UnsafeReplacementError as error:
+            self.fail(step, *error.reasons)
         except MALFORMED_DATA_ERRORS:
             self.fail(step, Cause.MALFORMED.of())
         except KubectlError as error:
@@ -241,6 +210,12 @@ class Writer:
             else:
                 self.fail(step, Cause.ERROR.of(str(error)))
 
+    def _note(self, place: ObjectLocation, live: JsonObject) -> None:
+        """`live` is what has this name now."""
+        self._owners.note(place, live)
+        if not is_deleted(live):
+            self.replacements.missing.pop(place, None)
+
     def _plan_again(self, step: UndoStep, attempts: int) -> None:
         """Somebody else has written the object first, or a retried request was stored after all."""
         try:
@@ -248,7 +223,7 @@ class Writer:
         except KubectlError as error:
             self.fail(step, Cause.ERROR.of(str(error)))
             return
-        self._owners.note(step.place, live)
+        self._note(step.place, live)
         if not step.changes:
             return
         created = step.action is UndoAction.DELETE
@@ -265,39 +240,51 @@ class Writer:
         if step.action is UndoAction.RESTORE:
             return self._create(step)
         try:
-            return self._send("replace", step.place.api_path, build_update(step))
+            return self._send("replace", step, build_update(step))
         except KubectlError as error:
-            is_immutable = " is invalid" in error.answer and step.action is UndoAction.REPLACE
-            if not (is_immutable and step.place.qualified_resource in _RECREATABLE_KINDS):
+            # A policy's denial has the same code, but names no field.
+            if not (error.status.invalid_fields and _may_be_recreated(step)):
                 raise
         if not self._options.replace:
             self.fail(step, Cause.IMMUTABLE_FIELDS.of())
-        elif doomed := self.save_for_replacement([step]):
-            self.delete(doomed[0])
-            if self.wait_for_free_names([step.take(UndoAction.RESTORE)]):
-                return self._create(step)
-        return None
+            return None
+        self.replacements.delete(self.replacements.prepare([step]))
+        if not self.wait_for_free_names([step.take(UndoAction.RESTORE)]):
+            return None
+        return self._create(step)
 
     def _create(self, step: UndoStep) -> JsonObject:
-        made = build_creation(step, self._owners.build_references(step))
-        versions: list[tuple[str, JsonObject]] = [("", made)]
-        if step.place.qualified_resource == "services":
-            versions += list_address_fallbacks(made)
-        for difference, document in versions:
+        document = build_creation(step, self._owners.build_references(step))
+        if step.place not in self.replacements.missing:
+            return self._send("create", step, document)
+        created: list[JsonObject] = []
+
+        def is_created() -> bool:
             try:
-                written = self._send("create", step.place.collection_path, document)
+                created.append(self._send("create", step, document))
             except KubectlError as error:
-                if _ALREADY_ALLOCATED not in error.answer:
+                if not is_quota_denial(error.status):
                     raise
-                continue
-            if difference:
-                self._terminal.print_line(
-                    f"Service {step.place.namespaced_name} was restored with {difference}, because another Service now uses the original. Update any client that has the original hard-coded."
-                )
+            return bool(created)
+
+        what = f"the ResourceQuota has room for {step.place.display_name} again"
+        with suppress(WaitTimeoutError):
+            wait_until(self._terminal, is_created, what, "")
+            return created[0]
+        return self._send("create", step, document)
+
+    def _send(self, verb: str, step: UndoStep, document: JsonObject) -> JsonObject:
+        written = write_object(self._cluster, verb, step.place, document)
+        if step.place.qualified_resource != "services":
             return written
-        raise KubectlError(
-            "Other Services now use its cluster IP or node ports (kubectl get services -A shows which). If their owners can move them to other addresses, run the same command again afterwards."
-        )
+        if changes := list(describe_other_values(step.wanted, written)):
+            why = "another Service now uses the original"
+            if verb == "replace":
+                why = "the live Service cannot get the original back"
+            self._terminal.print_line(
+                f"Service {step.place.namespaced_name} was restored with {' and '.join(changes)}, because {why}. Update any client that has the original hard-coded."
+            )
+        return written
 
     def _restore_status(self, step: UndoStep, written: JsonObject) -> JsonObject:
         """It is no failure if the object's controller keeps writing the status itself."""
@@ -306,7 +293,8 @@ class Writer:
         if not is_wanted or status == get_mapping(written, "status"):
             return written
         try:
-            return self._update(step.place, written, partial(set_old_status, step), "/status")
+            edit = partial(set_old_status, step)
+            return edit_object(self._cluster, step.place, written, edit, "/status")
         except KubectlError as error:
             if not error.is_conflict or is_created_paused(step):
                 raise
@@ -321,12 +309,13 @@ class Writer:
                 if not owners and self.failed.keys() & self._owners.list_places(step):
                     return
             if owners:
-                written = self._update(
+                written = edit_object(
+                    self._cluster,
                     step.place,
                     written,
                     lambda live: live["metadata"].setdefault("ownerReferences", owners),
                 )
-            self._update(step.place, written, partial(hand_over, step))
+            edit_object(self._cluster, step.place, written, partial(hand_over, step))
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
             is_gone = isinstance(error, KubectlError) and error.is_not_found
             if (owners and not get_owner_uids(written)) or is_created_paused(step):
@@ -335,27 +324,9 @@ class Writer:
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
                 self._terminal.print_line(style_yellow(warning), f" {error}")
 
-    def _update(
-        self,
-        place: ObjectLocation,
-        live: JsonObject,
-        edit: Callable[[Json], object],
-        subresource: str = "",
-    ) -> JsonObject:
-        """Controllers write concurrently, so after a conflict this edits their version."""
-        attempts = _MAX_ATTEMPTS
-        while True:
-            document = deepcopy(dict(live))
-            edit(document)
-            try:
-                return self._send("replace", place.api_path + subresource, document)
-            except KubectlError as error:
-                attempts -= 1
-                if not (error.is_conflict and attempts):
-                    raise
-            live = self._cluster.send_raw_request("get", place.api_path)
 
-    def _send(self, verb: str, path: str, document: JsonObject) -> JsonObject:
-        return get_mapping(
-            self._cluster.send_raw_request(verb, path + _FIELD_MANAGER_QUERY, document)
-        )
+def _may_be_recreated(step: UndoStep) -> bool:
+    """Deleting a Service would release the address of its load balancer."""
+    if step.action is not UndoAction.REPLACE or is_load_balancer(step.live):
+        return False
+    return step.place.qualified_resource in _RECREATABLE_KINDS

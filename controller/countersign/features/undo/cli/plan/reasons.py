@@ -86,6 +86,7 @@ class Cause(Enum):
     NOT_SAVED = "its current contents cannot be saved first: {}. Copy them yourself if you need them, then run the same command with --accept-loss, which loses them permanently"
     DEPENDENTS_UNKNOWN = "what would be deleted with it cannot be listed and saved: {}. To replace it anyway, add --accept-loss"
     NOT_REPLACED = "replacing it would delete {}"
+    NOT_ACCEPTED = "its previous version would not be accepted: {}"
     STILL_TERMINATING = "it is still terminating after two minutes. Remove what blocks its deletion, then run the same command again"
     NO_NAMESPACE = "its namespace could not be created"
     NO_DATA = "it would start without the data of PVC {}. Run the same command again once that PVC can be restored. If its disk is gone, skip the PVC with --except, and create an empty one"

@@ -61,6 +61,20 @@ def print_result(context: Context, selection: Selection, result: Result) -> None
     terminal.print_line(style(f"{totals}."))
 
 
+def print_forecast(
+    context: Context, steps: Sequence[UndoStep], gaps: Gaps, needs: UnmetNeeds
+) -> bool:
+    """Ends a dry run. Returns whether nothing is known to stay missing. Raises KubectlError."""
+    for line in (*_describe_gaps(gaps), *describe_unmet_needs(context, needs)):
+        context.terminal.print_line(style_yellow(line))
+    blocked = sum(bool(step.obstacles) for step in steps)
+    writes = sum(step.writes and not step.obstacles for step in steps)
+    context.terminal.print_line(
+        f"Dry run: {writes} to restore, {blocked} that cannot be undone. Nothing was changed, and admission policies were not asked."
+    )
+    return not (blocked or gaps.is_anything_missing or needs.is_anything_missing)
+
+
 def _describe_gaps(gaps: Gaps) -> Iterator[str]:
     for message in gaps.objects:
         yield f"Missing from the history, so restore it from your own manifests or backups: {message}"

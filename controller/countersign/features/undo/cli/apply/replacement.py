@@ -1,0 +1,142 @@
+"""The one place where `undo` deletes live objects in order to create their old versions.
+
+Nothing is deleted until the API server has accepted each creation in a dry run, and everything
+that the deletions take along is saved.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from countersign.cli.kubectl import KubectlError, run_concurrently
+from countersign.features.undo.cli.apply.documents import build_creation
+from countersign.features.undo.cli.apply.journal import UndoJournal
+from countersign.features.undo.cli.apply.owners import Owners
+from countersign.features.undo.cli.apply.quotas import fits_quota_without
+from countersign.features.undo.cli.apply.requests import MAX_ATTEMPTS, delete_object, write_object
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.claims import explain_danger_to_claims
+from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.dependents import find_owners_of_claims, read_dependents
+from countersign.features.undo.cli.read.live import get_object_or_empty, read_live_objects
+from countersign.features.undo.history.entry import DELETE, ObjectLocation
+from countersign.kube.document import get_uid
+
+
+class UnsafeReplacementError(Exception):
+    """Nothing was deleted. `reasons` say why none of the objects is replaced."""
+
+    def __init__(self, culprit: UndoStep, reason: Reason) -> None:
+        super().__init__()
+        self.reasons = (Cause.NOT_REPLACED.of(culprit.place.display_name), reason)
+
+
+class Replacements:
+    """`missing` has a step that creates each deleted object, until its name exists again."""
+
+    def __init__(self, context: Context, journal: UndoJournal, owners: Owners) -> None:
+        self._cluster = context.cluster
+        self._terminal = context.terminal
+        self._accepts_loss = context.options.accept_loss
+        self._journal = journal
+        self._owners = owners
+        self.missing: dict[ObjectLocation, UndoStep] = {}
+
+    def prepare(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
+        """Checks and saves, and returns the steps that delete the live objects.
+
+        The caller retains the volumes of the PVCs among them. Raises UnsafeReplacementError and
+        KubectlError.
+        """
+        retained = [get_uid(step.live) for step in steps if step.is_claim]
+        for step in steps:
+            if not step.is_claim:
+                self._check_owned_claims(step, retained)
+            self._try_creation(step)
+        live = read_live_objects(self._cluster, (step.place for step in steps))
+        doomed = [
+            step._replace(action=UndoAction.DELETE, live=live[step.place] or step.live)
+            for step in steps
+        ]
+        dependents = self._list_dependents(doomed)
+        self._save([*dependents, *doomed])
+        for dependent in dependents:
+            self._terminal.print_line(
+                f"Deleted with its replaced owner: {dependent.place.display_name}."
+            )
+        return doomed
+
+    def delete(self, doomed: Sequence[UndoStep]) -> None:
+        """A deletion that would be denied goes first, so that it stops all others.
+
+        It is really sent, since a dry run opens no change request. Raises KubectlError.
+        """
+        ordered = list(doomed)
+        if len(doomed) > 1:
+            ordered.sort(key=self._may_delete)
+
+        def delete_all() -> None:
+            for step in ordered:
+                self._delete(step)
+
+        run_concurrently(delete_all)  # Ctrl-C does not interrupt that thread.
+
+    def _check_owned_claims(self, step: UndoStep, retained: Sequence[str]) -> None:
+        owners = find_owners_of_claims(self._cluster, step.place.namespace, ignored=retained)
+        if danger := explain_danger_to_claims(step.live, owners):
+            raise UnsafeReplacementError(step, danger)
+
+    def _try_creation(self, step: UndoStep) -> None:
+        """Admission runs before the name is checked, so AlreadyExists means accepted."""
+        document = build_creation(step, self._owners.build_references(step))
+        try:
+            write_object(self._cluster, "create", step.place, document, dry_run=True)
+        except KubectlError as error:
+            is_accepted = error.status.reason == "AlreadyExists"
+            if not (is_accepted or fits_quota_without(error.status, step.live)):
+                raise UnsafeReplacementError(step, Cause.NOT_ACCEPTED.of(str(error))) from None
+
+    def _list_dependents(self, doomed: Sequence[UndoStep]) -> list[UndoStep]:
+        try:
+            owned = read_dependents(self._cluster, [step.live for step in doomed])
+        except KubectlError as error:
+            if self._accepts_loss:
+                return []
+            why = Cause.DEPENDENTS_UNKNOWN.of(str(error))
+            raise UnsafeReplacementError(doomed[0], why) from None
+        for step in doomed:
+            owned.pop(step.place, None)
+        dependents = [doomed[0]._replace(place=place, live=owned[place]) for place in owned]
+        if any(step.is_claim for step in dependents):
+            raise UnsafeReplacementError(doomed[0], Cause.OWNS_CLAIMS.of())
+        return dependents
+
+    def _save(self, steps: Sequence[UndoStep]) -> None:
+        unsaved = self._journal.record_writes([(step, DELETE, {}) for step in steps])
+        for step in steps:
+            if step.place in unsaved and not self._accepts_loss:
+                raise UnsafeReplacementError(step, Cause.NOT_SAVED.of(self._journal.fault))
+
+    def _may_delete(self, step: UndoStep) -> bool:
+        with suppress(KubectlError):
+            delete_object(self._cluster, step, dry_run=True)
+            return True
+        return False
+
+    def _delete(self, step: UndoStep) -> None:
+        """After a conflict, as with a status update, it saves the newer version and tries again."""
+        for attempts_left in reversed(range(MAX_ATTEMPTS)):
+            try:
+                delete_object(self._cluster, step)
+                break
+            except KubectlError as error:
+                if not (error.is_conflict and attempts_left):
+                    raise
+                live = get_object_or_empty(self._cluster, step.place.api_path)
+                if get_uid(live) != get_uid(step.live):
+                    raise
+                step = step._replace(live=live)
+                if self._journal.record_writes([(step, DELETE, {})]) and not self._accepts_loss:
+                    raise
+        self._owners.note(step.place, {})
+        self.missing[step.place] = step.take(UndoAction.RESTORE)

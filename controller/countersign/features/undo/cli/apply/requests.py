@@ -1,0 +1,88 @@
+"""The requests that write a step's object. The functions raise KubectlError."""
+
+from collections.abc import Callable
+from copy import deepcopy
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.apply.services import give_up_taken_value
+from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.history.entry import UNDO_FIELD_MANAGER, ObjectLocation
+from countersign.kube.document import Json, JsonObject, get_mapping, get_string
+
+MAX_ATTEMPTS: Final = 8
+"""How often a write is repeated after a conflict."""
+_QUERY: Final = f"?fieldManager={UNDO_FIELD_MANAGER}"
+
+
+def write_object(
+    cluster: KubectlClient,
+    verb: str,
+    place: ObjectLocation,
+    document: JsonObject,
+    *,
+    dry_run: bool = False,
+) -> JsonObject:
+    """The verb is create or replace. A Service gives up the values that others have taken."""
+    path = place.collection_path if verb == "create" else place.api_path
+    path += _QUERY
+    if dry_run:
+        path += "&dryRun=All"
+    while True:
+        try:
+            return get_mapping(cluster.send_raw_request(verb, path, document))
+        except KubectlError as error:
+            if place.qualified_resource != "services":
+                raise
+            modest = give_up_taken_value(document, error.status)
+            if modest is None:
+                raise
+            document = modest
+
+
+def edit_object(
+    cluster: KubectlClient,
+    place: ObjectLocation,
+    live: JsonObject,
+    edit: Callable[[Json], object],
+    subresource: str = "",
+) -> JsonObject:
+    """Controllers write concurrently, so after a conflict this edits their version."""
+    attempts = MAX_ATTEMPTS
+    while True:
+        document = deepcopy(dict(live))
+        edit(document)
+        if document == live:
+            return live
+        try:
+            path = place.api_path + subresource + _QUERY
+            return get_mapping(cluster.send_raw_request("replace", path, document))
+        except KubectlError as error:
+            attempts -= 1
+            if not (error.is_conflict and attempts):
+                raise
+        live = cluster.send_raw_request("get", place.api_path)
+
+
+def delete_object(cluster: KubectlClient, step: UndoStep, *, dry_run: bool = False) -> None:
+    """Deletes the version that was saved. If it has changed since, the error is a conflict."""
+    saved = {key: get_string(step.live, "metadata", key) for key in ("uid", "resourceVersion")}
+    # A PVC's owner may just have been deleted, and its data is in its volume.
+    if step.is_claim or dry_run:
+        del saved["resourceVersion"]
+    options: Json = {
+        "kind": "DeleteOptions",
+        "apiVersion": "v1",
+        "propagationPolicy": "Background",
+        "preconditions": saved,
+    }
+    path = step.place.api_path
+    if dry_run:
+        # The API server reads the body, or else the query: some proxies drop a deletion's body.
+        options["dryRun"] = ["All"]
+        path += "?dryRun=All"
+    try:
+        cluster.send_raw_request("delete", path, options)
+    except KubectlError as error:
+        if not error.is_not_found:
+            raise
