@@ -115,6 +115,25 @@ def test_only_transient_kubectl_errors_are_marked_as_retryable(kubectl_says, ans
     assert caught.value.is_retryable is passes
 
 
+@pytest.mark.parametrize(
+    ("answer", "code", "fields"),
+    [
+        ('Code: Error from server (NotFound): secrets "db" not found', 404, []),
+        ('error: failed to create token: serviceaccounts "kiro" not found', 404, []),
+        ('error: context "kiro" not found', 0, []),
+        (
+            'The Job "a" is invalid: \n* spec.a: Required value\n* spec.b[0]: x',
+            422,
+            ["spec.a", "spec.b[0]"],
+        ),
+        ('The jobs "a" is invalid: : policy denied request: Error from server (NotFound)', 422, []),
+    ],
+)
+def test_kubectls_text_becomes_a_status(answer, code, fields):
+    status = KubectlError(answer, answer).status
+    assert (status.code, status.invalid_fields) == (code, fields)
+
+
 def test_kubectls_klog_lines_are_dropped_from_the_error_message(kubectl_says):
     log = 'E1222 13:09:14.809982    8143 memcache.go:265] "Unhandled Error" err="couldn\'t get current server API group list"\n'
     kubectl_says(f"{log}{log}The connection to the server shop was refused")

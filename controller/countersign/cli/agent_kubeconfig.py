@@ -90,7 +90,7 @@ def verify_service_account_identity(cluster: KubectlClient, account: AgentServic
                 f"{error.answer}\nYour kuberc file does not allow this credential plugin. Allow `cat`, and for autorun also `kubectl-countersign`: {MANUAL}agents/register-and-run.md",
                 error.answer,
             ) from None
-        if "Unauthorized" in error.answer or "logged in" in error.answer:
+        if error.status.reason == "Unauthorized":
             raise KubectlError(
                 f"{account.username} cannot authenticate: a proxy in front of the API server accepts only its own credentials. {direct}",
                 error.answer,

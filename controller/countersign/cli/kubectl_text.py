@@ -15,13 +15,17 @@ from countersign.cli.status import (
 )
 
 _LOG_LINE: Final = re.compile(r"(?m)^([EIW]\d{4} [\d:.]+|\d{4}/\d\d/\d\d [\d:]+ http\w*:) .*\n")
-_SERVER_ERROR: Final = re.compile(r"(?ms)^Error from server(?: \((\w+)\))?:? ?(.*)")
-_INVALID: Final = re.compile(r'(?ms)^The (?:request|\S+ "[^"]*") is invalid(?:: ?(.*))?')
+# It may follow a login prompt on the same line.
+_SERVER_ERROR: Final = re.compile(
+    r"(?s)Error from server(?: \((?P<reason>\w+)\))?:? ?(?P<message>.*)"
+    r'|(?P<invalid>The (?:request|\S+ "[^"]*") is invalid(?:: ?(?P<causes>.*))?)'
+)
 _CAUSE: Final = re.compile(r"(?s)([^\s:]*): (.*)")
 _OTHER_ERRORS: Final = (
     (LOGIN_FAILED, r"getting credentials"),
     # Subcommands such as `create token` wrap the API server's error, which loses its reason.
-    ("Forbidden", r' is forbidden: User "[^"]*" cannot '),
+    ("Forbidden", r" is forbidden: "),
+    ("NotFound", r'failed to create token: \S+ "[^"]*" not found'),
     ("Unauthorized", r"You must be logged in|Unauthorized$"),
     (NOT_CONFIGURED, r"localhost:8080 was refused|(127\.0\.0\.1|\[::1\]):8080: connect: "),
     (NOT_CONFIGURED, r"no configuration has been provided|Missing or incomplete configuration"),
@@ -45,12 +49,14 @@ def parse_error_text(stderr: str) -> Status:
 
     The API server's own answer is looked for first, since a denial may quote any other error.
     """
-    if found := _SERVER_ERROR.search(stderr):
-        reason = found[1] or ""
+    found = _SERVER_ERROR.search(stderr)
+    if found and found["invalid"]:
+        causes = _parse_causes(found["causes"] or "")
+        return Status(CODES["Invalid"], "Invalid", found["invalid"], causes)
+    if found:
+        reason = found["reason"] or ""
         # Without a reason, the text does not tell a webhook's denial from an error of etcd.
-        return Status(CODES.get(reason, CODES["InternalError"]), reason, found[2])
-    if found := _INVALID.search(stderr):
-        return Status(CODES["Invalid"], "Invalid", found[0], _parse_causes(found[1] or ""))
+        return Status(CODES.get(reason, CODES["InternalError"]), reason, found["message"])
     for reason, pattern in _OTHER_ERRORS:
         if re.search(pattern, stderr):
             return Status(CODES.get(reason, 0), reason, stderr)

@@ -139,8 +139,8 @@ def test_credential_plugin_does_not_call_itself_recursively(kubectl):
             "Ask the person you work for to log in",
         ),
         (f"echo '{CODE}'", "Ask the person you work for to log in"),
-        (f"echo '{CODE} (Forbidden)' >&2; exit 1", "did not issue a token"),
-        (f"echo '{CODE} Unable to connect' >&2; exit 1", "cannot be reached"),
+        (f"echo '{CODE} Error from server (Forbidden): no' >&2; exit 1", "did not issue a token"),
+        (f"echo '{CODE} Unable to connect to the server' >&2; exit 1", "cannot be reached"),
     ],
 )
 def test_credential_error_is_one_line_and_hides_the_persons_login_prompt(

@@ -25,6 +25,7 @@ from countersign.cli.agent_token import (
 )
 from countersign.cli.current_context import load_current_context
 from countersign.cli.kubectl import Kubectl, KubectlError, disable_kuberc
+from countersign.cli.status import NOT_CONFIGURED, UNKNOWN_KIND, UNREACHABLE
 from countersign.features.autorun.tool_detection import PERSON_VARIABLE
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
@@ -110,17 +111,11 @@ def fetch_agent_credential(request: CredentialRequest) -> tuple[str, Json]:
     except NoCredentialError:
         raise
     except KubectlError as error:
-        if "getting credentials" in error.answer:
-            raise NoCredentialError(_LOG_IN_HINT) from None
-        if (
-            "forbidden" in error.answer.lower()
-            or "not found" in error.answer
-            or "resource type" in error.answer
-        ):
+        if error.is_forbidden or error.is_not_found or error.status.reason == UNKNOWN_KIND:
             raise NoCredentialError(
                 f"The API server did not issue a token for this agent. {_SETUP_HINT} They can see why by starting the agent with `kubectl countersign run`."
             ) from None
-        if "connect" in error.answer:
+        if error.status.reason in (UNREACHABLE, NOT_CONFIGURED):
             raise NoCredentialError(
                 "The cluster cannot be reached. Try again; if the error persists, tell the person you work for."
             ) from None
