@@ -211,6 +211,38 @@ def test_release_returns_with_its_manifest_or_helm_is_to_mend_it(cluster, kind, 
     assert cluster.undo(**PRUNE) == 0
 
 
+def lose_member_of_release(cluster, name, kind="Secret"):
+    annotations = {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop"}
+    delete(cluster, cluster.create(build(kind, name, metadata={"annotations": annotations})))
+
+
+@pytest.mark.parametrize(
+    ("status", "name", "code"),
+    [
+        ("deployed", "key", 1),
+        ("uninstalled", "key", 1),
+        ("failed", "key", 0),
+        ("deployed", "old", 0),
+    ],
+)
+def test_object_needs_the_manifest_of_a_release_that_has_stayed(cluster, status, name, code):
+    manifest = MANIFEST + "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}"
+    cluster.create(build_helm_record(10, status, manifest=manifest))
+    delete(cluster, create(cluster, "settings", "ConfigMap"), "erin")
+    lose_member_of_release(cluster, name)
+    for _ in range(2):
+        assert cluster.undo(f"shop/{name}") == code
+        assert ("helm rollback web 10 -n shop" in cluster.shown) == code
+        assert ("settings" in list_names(cluster)) == code
+
+
+def test_release_that_the_person_may_not_read_gets_a_warning(cluster):
+    lose_member_of_release(cluster, "web", "ConfigMap")
+    cluster.errors["get", "/shop/secrets"] = FORBIDDEN
+    assert restore_web(cluster) == 0
+    assert "credentials: secrets shop/sh.helm.release.v1.web.*" in cluster.shown
+
+
 def test_job_in_a_manifest_gets_only_a_warning(cluster):
     manifest = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}}"
     delete(cluster, cluster.create(build_helm_record(1, "uninstalling", manifest=manifest)))

@@ -1,10 +1,19 @@
 """Finds the needs (needs.py) that neither the cluster nor a plan meets. It writes nothing."""
 
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.plan.needs import Need, Relation, list_needs
+from countersign.features.undo.cli.plan.helm import parse_record_name
+from countersign.features.undo.cli.plan.needs import (
+    Need,
+    Relation,
+    get_resulting_object,
+    is_disk_alone,
+    list_needs,
+    list_needs_of_members,
+)
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
@@ -13,7 +22,8 @@ from countersign.features.undo.cli.read.live import (
     try_reading_live_objects,
 )
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import JsonObject, get_string
+from countersign.features.undo.history.validation import is_valid_place
+from countersign.kube.document import JsonObject, get_name, get_string
 
 SLICES: Final = ObjectLocation("discovery.k8s.io", "v1", "endpointslices", "", "")
 
@@ -27,11 +37,50 @@ class UnmetNeeds(NamedTuple):
         return any(need.is_required for need in self.absent)
 
 
-def find_unmet_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeeds:
-    """What the steps' objects need, and what would be absent even if every step succeeded."""
+def find_unmet_needs(
+    cluster: KubectlClient, steps: Sequence[UndoStep], start: int = 0
+) -> UnmetNeeds:
+    """What the objects of `steps[start:]` need, and would lack even if every step succeeded."""
     kinds = ServedKinds(cluster)
-    needs = [need for step in steps for need in list_needs(step, kinds)]
-    return check_needs(cluster, needs, steps)
+    needs = []
+    members: defaultdict[str, list[ObjectLocation]] = defaultdict(list)
+    planned_releases = {step.release for step in steps if step.revision}
+    for step in steps[start:]:
+        needs += list_needs(step, kinds)
+        is_member = step.release and step.release not in planned_releases
+        if is_member and step.deletions and get_resulting_object(step) and not is_disk_alone(step):
+            members[step.release].append(step.place)
+    unreadable = []
+    for release, places in members.items():
+        namespace, _, name = release.partition("/")
+        first = ObjectLocation("", "v1", "secrets", namespace, f"sh.helm.release.v1.{name}.v1")
+        try:
+            for place, record in _read_current_record(cluster, first):
+                needs += list_needs_of_members(places, place, record, kinds)
+        except KubectlError:
+            records = first._replace(name=f"sh.helm.release.v1.{name}.*")
+            unreadable.append(Need(records, places[0], Relation.RELEASE))
+    unmet = check_needs(cluster, needs, steps)
+    return unmet._replace(unreadable=[*unmet.unreadable, *unreadable])
+
+
+def _read_current_record(
+    cluster: KubectlClient, first: ObjectLocation
+) -> list[tuple[ObjectLocation, JsonObject]]:
+    """The latest revision that is deployed, or was uninstalled with `--keep-history`, if any.
+
+    `first` is where the release's first record would be. Raises KubectlError.
+    """
+    release = parse_record_name(first)[0]
+    if not (release and first.namespace and is_valid_place(first)):
+        return []
+    selector = f"owner=helm,name={release.partition('/')[2]},status in (deployed,uninstalled)"
+    found = []
+    for record in list_all_pages(cluster, first.collection_path, selector):
+        place = first._replace(name=get_name(record))
+        if parse_record_name(place)[0] == release:
+            found.append((place, record))
+    return sorted(found, key=lambda pair: parse_record_name(pair[0]))[-1:]
 
 
 def check_needs(

@@ -3,7 +3,7 @@
 A rule looks at one object, and names others. It does not know whether they exist (absent.py).
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple, Protocol
 
@@ -39,6 +39,8 @@ class Need(NamedTuple):
     relation: Relation
     is_required: bool = True
     """If not, its absence gets only a warning."""
+    record: ObjectLocation | None = None
+    """The record whose manifest lists it, if `needed_by` is another object of that release."""
 
 
 class Kinds(Protocol):
@@ -131,8 +133,11 @@ def _list_owners(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _
 def _list_objects_of_release(place: ObjectLocation, record: JsonObject, kinds: Kinds) -> _Found:
     """The objects of a revision that is not deployed may have gone on purpose, or never existed."""
     is_deployed = get_string(record, "metadata", "labels", "status") == "deployed"
-    if not (is_deployed and parse_record_name(place)[1]):
-        return
+    if is_deployed and parse_record_name(place)[1]:
+        yield from _list_manifest(place, record, kinds)
+
+
+def _list_manifest(place: ObjectLocation, record: JsonObject, kinds: Kinds) -> _Found:
     for reference in parse_manifest(get_string(unpack_release(place, record), "manifest")):
         yield _locate_reference(place, reference, kinds)
 
@@ -165,10 +170,33 @@ def list_needs(step: UndoStep, kinds: Kinds) -> list[Need]:
     if step.action is UndoAction.REVERT:
         unchanged = set(_apply_rules(step.place, step.live, kinds))
         return [need for need in needs if need not in unchanged]
-    if step.is_claim and all(change.is_from_operator for change in step.deletions):
-        # Retaining a disk promises nothing about its PVC's owner.
+    if is_disk_alone(step):
         return [need._replace(is_required=False) for need in needs]
     return needs
+
+
+def list_needs_of_members(
+    members: Sequence[ObjectLocation], place: ObjectLocation, record: JsonObject, kinds: Kinds
+) -> list[Need]:
+    """What restored objects need of a release whose `record` has stayed in the cluster at `place`.
+
+    An object that the manifest does not list has left the release, and needs nothing of it.
+    """
+    listed = dict(_list_manifest(place, record, kinds))
+    names = {needed.display_name for needed in listed}
+    member = next((member for member in members if member.display_name in names), None)
+    if member is None:
+        return []
+    return [
+        Need(needed, member, Relation.RELEASE, is_required, place)
+        for needed, is_required in listed.items()
+        if is_valid_place(needed)
+    ]
+
+
+def is_disk_alone(step: UndoStep) -> bool:
+    """Whether it is a PVC that was saved with its disk, which promises nothing about the rest."""
+    return step.is_claim and all(change.is_from_operator for change in step.deletions)
 
 
 def get_resulting_object(step: UndoStep) -> JsonObject:

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.absent import check_needs
+from countersign.features.undo.cli.plan.absent import find_unmet_needs
 from countersign.features.undo.cli.plan.claims import (
     explain_danger_to_claims,
     find_claims_deleted_with,
@@ -25,14 +25,13 @@ from countersign.features.undo.cli.plan.helm import (
     skip_reinstalled_releases,
 )
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
-from countersign.features.undo.cli.plan.needs import Need, list_needs
+from countersign.features.undo.cli.plan.needs import Need
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.dependents import find_owners_of_claims
 from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, is_name_of_object
-from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
     list_all_pages,
     read_volumes,
@@ -175,13 +174,11 @@ def _add_needs(
     Also returns all absent objects that are needed, since `--except` may name them.
     """
     steps = _add_claims(context, steps)
-    kinds = ServedKinds(context.cluster)
     needed: set[ObjectLocation] = set()
     checked = 0
     while checked < len(steps):
-        needs = [need for step in steps[checked:] for need in list_needs(step, kinds)]
+        absent = find_unmet_needs(context.cluster, steps, checked).absent
         checked = len(steps)
-        absent = check_needs(context.cluster, needs, steps).absent
         needed.update(need.place for need in absent)
         absent = [need for need in absent if not _is_excepted(context, need.needed_by)]
         absent = [need for need in absent if not _is_excepted(context, need.place)]

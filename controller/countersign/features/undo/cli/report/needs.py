@@ -28,7 +28,7 @@ def describe_unmet_needs(context: Context, unmet: UnmetNeeds) -> list[str]:
     by_release: defaultdict[ObjectLocation, list[Need]] = defaultdict(list)
     for need in unmet.absent:
         if need.relation is Relation.RELEASE:
-            by_release[need.needed_by].append(need)
+            by_release[need.record or need.needed_by].append(need)
     lines: list[str] = []
     by_helm = set()
     for record, needs in by_release.items():
