@@ -4,9 +4,12 @@ Such a deletion is allowed at once, and the disk is gone seconds later. So the o
 volume from the moment that it is bound (docs/reference/change-history.md, Retained volumes).
 """
 
+import logging
 from collections import defaultdict
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from functools import partial
+from math import inf
 from typing import Final
 
 from countersign.api.names import OWN_WORK_PREFIX, PERSON_PREFIX
@@ -19,10 +22,17 @@ from countersign.features.undo.volumes.copies import copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.reclaim import ReclaimReason, reclaim
 from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
-from countersign.features.undo.volumes.store import RetentionStore, build_recorded_volume
+from countersign.features.undo.volumes.store import (
+    RetentionStore,
+    build_recorded_volume,
+    run_in_batches,
+    run_in_order,
+)
 from countersign.kube.api import Clock
 from countersign.kube.document import get_owner_uids, get_string
+from countersign.kube.errors import CountersignError
 
+_log: Final = logging.getLogger(__name__)
 # the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
 # limit the number of disks
 _MAX_DISKS_PER_CREATOR: Final = 50
@@ -41,6 +51,7 @@ class OwnWorkRetainer:
         self._copies = copies
         # volumes already found not to need retention; each is skipped until it changes
         self._not_own_work: set[Volume] = set()
+        self._failed_at: dict[Volume, float] = {}
 
     async def retain_agent_created_volumes(
         self, snapshot: Snapshot, is_paused: Callable[[str], bool]
@@ -49,40 +60,38 @@ class OwnWorkRetainer:
 
         `is_paused` says whether a record was just discarded. Raises CountersignError.
         """
-        now, began = self._clock.now(), self._clock.monotonic()
-        bound = [
-            each
-            for each in self._objects.volumes.values()
-            if each.has_bound_pvc and self._may_need_retaining(each)
+        volumes = [
+            volume
+            for volume in reversed(self._objects.volumes.values())
+            if volume.has_bound_pvc
+            and self._may_need_retaining(volume)
+            and not is_paused(OWN_WORK_PREFIX + volume.claim_uid)
         ]
-        self._not_own_work &= set(bound)
-        for volume in reversed(bound):
-            namespace, name = (
-                snapshot.namespaces.get(volume.namespace),
-                OWN_WORK_PREFIX + volume.claim_uid,
-            )
-            if (
-                namespace is None
-                or volume.created is None
-                or volume in self._not_own_work
-                or is_paused(name)
-            ):
-                continue
-            covering = snapshot.covering.find_for_namespace(volume.namespace, namespace.labels)
-            free = get_own_work_period(covering)
-            span = get_own_work_retention(covering)
-            if (
-                span
-                and now <= volume.created + free
-                and self._clock.monotonic() - began < _TIME_BUDGET
-            ):
-                await self._retain_volume_if_agent_created(
-                    volume,
-                    name,
-                    volume.created + free + span,
-                    [each.meta.name for each in covering],
-                )
-        await self._release_volumes_over_limit()
+        self._not_own_work &= set(volumes)
+        self._failed_at = {
+            volume: self._failed_at[volume] for volume in volumes if volume in self._failed_at
+        }
+        # The newest comes first. Those that failed come last, or they might use up all the time.
+        volumes.sort(key=lambda volume: self._failed_at.get(volume, -inf))
+        stop_at = self._clock.monotonic() + _TIME_BUDGET
+        await run_in_order(volumes, partial(self._retain_if_young, snapshot, stop_at))
+
+    async def _retain_if_young(self, snapshot: Snapshot, stop_at: float, volume: Volume) -> None:
+        namespace = snapshot.namespaces.get(volume.namespace)
+        if namespace is None or volume.created is None or volume in self._not_own_work:
+            return
+        covering = snapshot.covering.find_for_namespace(volume.namespace, namespace.labels)
+        own_work_until = volume.created + get_own_work_period(covering)
+        span = get_own_work_retention(covering)
+        if not span or self._clock.now() > own_work_until or self._clock.monotonic() >= stop_at:
+            return
+        environments = [environment.meta.name for environment in covering]
+        try:
+            await self._retain_if_agent_created(volume, own_work_until + span, environments)
+        except CountersignError as error:
+            _log.warning("retaining the volume %s failed: %s", volume.name, error)
+            self._failed_at[volume] = self._clock.monotonic()
+            raise
 
     def _may_need_retaining(self, volume: Volume) -> bool:
         if volume.advance is None or volume.policy != RETAIN:
@@ -92,8 +101,8 @@ class OwnWorkRetainer:
         has_record = OWN_WORK_PREFIX + volume.claim_uid in self._objects.records
         return volume.original_policy != RETAIN and not (has_record and volume.creator)
 
-    async def _retain_volume_if_agent_created(
-        self, volume: Volume, name: str, retain_until: datetime, environments: list[str]
+    async def _retain_if_agent_created(
+        self, volume: Volume, retain_until: datetime, environments: list[str]
     ) -> None:
         target = volume.pvc_as_target
         claim = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
@@ -107,7 +116,7 @@ class OwnWorkRetainer:
             self._not_own_work.add(volume)
             return
         record = DeletionRecord(
-            name=name,
+            name=OWN_WORK_PREFIX + target.uid,
             target=ObjectLocation("", "", target.resource, target.namespace, target.name),
             target_uid=target.uid,
             requester=creator.removeprefix(PERSON_PREFIX),
@@ -121,10 +130,10 @@ class OwnWorkRetainer:
             copies.append(namespace)
         await self._objects.write_deletion_record(record, copies, environments)
         await self._objects.retain_volume(
-            self._objects.volumes.get(volume.name, volume), name, retain_until, creator
+            self._objects.volumes.get(volume.name, volume), record.name, retain_until, creator
         )
 
-    async def _release_volumes_over_limit(self) -> None:
+    async def release_volumes_over_limit(self) -> None:
         """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""
         now = self._clock.now()
         by_creator: defaultdict[str, list[tuple[Volume, DeletionRecord]]] = defaultdict(list)
@@ -134,11 +143,15 @@ class OwnWorkRetainer:
             record = self._objects.records.get(volume.retention.record)
             if record and record.kind is RecordKind.OWN_WORK and not record.restoring_into:
                 by_creator[record.requester].append((volume, record))
+        over_limit = []
         for released in by_creator.values():
             released.sort(key=lambda pair: (_measure_lifetime(pair[0], now), pair[1].approved))
-            for volume, record in released[:-_MAX_DISKS_PER_CREATOR]:
-                if await reclaim(self._objects, volume, ReclaimReason.CAP, now):
-                    await self._objects.delete_deletion_record(record)
+            over_limit += released[:-_MAX_DISKS_PER_CREATOR]
+        await run_in_batches(over_limit, lambda pair: self._drop_disk(*pair))
+
+    async def _drop_disk(self, volume: Volume, record: DeletionRecord) -> None:
+        if await reclaim(self._objects, volume, ReclaimReason.CAP, self._clock.now()):
+            await self._objects.delete_deletion_record(record)
 
 
 def _measure_lifetime(released: Volume, now: datetime) -> timedelta:

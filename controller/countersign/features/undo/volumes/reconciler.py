@@ -8,6 +8,7 @@ allow the deletion (docs/reference/decision-rules.md, Retention of deleted data)
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES, PVCS, must_count_losses
@@ -41,6 +42,7 @@ from countersign.features.undo.volumes.store import (
     RetentionStore,
     build_recorded_volume,
     run_in_batches,
+    run_in_order,
 )
 from countersign.kube.api import Api, Clock
 from countersign.kube.document import get_uid
@@ -378,14 +380,13 @@ class RetentionReconciler:
         self._owned = {
             name: owned for name, owned in self._owned.items() if name in snapshot.requests
         }
-        try:
-            await self._own_work.retain_agent_created_volumes(
-                snapshot, self._release.was_record_recently_discarded
-            )
-        finally:
+        is_paused = self._release.was_record_recently_discarded
+        steps = (
+            partial(self._own_work.retain_agent_created_volumes, snapshot, is_paused),
+            self._own_work.release_volumes_over_limit,
             # After own work, so that its record exists before its creator may delete the PVC.
-            try:
-                await self._advance.reconcile(snapshot)
-            finally:
-                await self._release.reconcile(snapshot)
-        await self._copy_updates.reconcile()
+            partial(self._advance.reconcile, snapshot),
+            partial(self._release.reconcile, snapshot),
+            self._copy_updates.reconcile,
+        )
+        await run_in_order(steps, lambda step: step())

@@ -20,10 +20,10 @@ from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.volumes.reclaim import ReclaimReason, reclaim
 from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume
-from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
-from countersign.kube.api import Api, ApiError, Clock, NotFoundError
+from countersign.features.undo.volumes.store import RetentionStore, run_in_batches, run_in_order
+from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import get_uid, is_terminating
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.kube.times import render_time
 from countersign.operator.reports import Condition, StatusReport
 from countersign.operator.status import StatusWriter
@@ -70,11 +70,7 @@ class VolumeReleaseReconciler:
         )
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Processes all deletion records and retained volumes.
-
-        If some records fail, it still tries all the others, and then raises the last ApiError.
-        """
-        failed: ApiError | None = None
+        """Processes all deletion records and retained volumes. Raises CountersignError."""
         self._discarded = {
             name: at
             for name, at in self._discarded.items()
@@ -87,14 +83,17 @@ class VolumeReleaseReconciler:
         for volume in self._objects.volumes.values():
             if volume.retention:
                 marked.setdefault(volume.retention.record, []).append(volume)
-        for name, volumes in marked.items():
+
+        async def process(name: str) -> None:
             try:
-                await self._reconcile_deletion_record(name, volumes, snapshot.requests.get(name))
-            except ApiError as error:
+                await self._reconcile_deletion_record(
+                    name, marked[name], snapshot.requests.get(name)
+                )
+            except CountersignError as error:
                 _log.warning("processing the kept data of %s failed: %s", name, error)
-                failed = error
-        if failed is not None:
-            raise failed
+                raise
+
+        await run_in_order(marked, process)
 
     async def _reconcile_deletion_record(
         self, name: str, volumes: list[Volume], request: ChangeRequest | None
@@ -220,8 +219,7 @@ class VolumeReleaseReconciler:
         allowed = {
             name for name in record.namespaces if await self._is_restoring_into(name, record)
         }
-        are_done = [await self._free_volume(record, allowed, listed) for listed in record.volumes]
-        if all(are_done):
+        if all(await run_in_batches(record.volumes, partial(self._free_volume, record, allowed))):
             await self._objects.annotate_record_with_time(record, ANNOTATION_UNDONE, now)
             await self._write_retention_status(request, Retention(restored_at=render_time(now)))
 

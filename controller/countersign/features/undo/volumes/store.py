@@ -48,6 +48,7 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
+from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 
 _log = logging.getLogger(__name__)
@@ -335,10 +336,28 @@ def _unpack_manifests(record: JsonObject) -> list[Json]:
     return unpack_manifests(get_string(record, "binaryData", OBJECTS_KEY))
 
 
+async def run_in_order(values: Iterable[T], action: Callable[[T], Awaitable[object]]) -> None:
+    """Runs the action for every value, also after a failure, and only then raises an error."""
+    errors: list[BaseException] = []
+    for value in values:
+        try:
+            await action(value)
+        except Exception as error:  # noqa: BLE001  # raised below
+            errors.append(error)
+    _raise_worst(errors)
+
+
 async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[R]]) -> list[R]:
-    results: list[R] = []
+    """The same, but concurrently. Returns the results."""
+    results: list[R | BaseException] = []
     for start in range(0, len(values), _MAX_CONCURRENT_WRITES):
-        results += await asyncio.gather(
-            *map(action, values[start : start + _MAX_CONCURRENT_WRITES])
-        )
-    return results
+        batch = values[start : start + _MAX_CONCURRENT_WRITES]
+        results += await asyncio.gather(*map(action, batch), return_exceptions=True)
+    _raise_worst([result for result in results if isinstance(result, BaseException)])
+    return [result for result in results if not isinstance(result, BaseException)]
+
+
+def _raise_worst(errors: Sequence[BaseException]) -> None:
+    """An expected error must not hide a bug."""
+    if errors:
+        raise min(errors, key=lambda error: isinstance(error, CountersignError))
