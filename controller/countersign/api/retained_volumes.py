@@ -89,12 +89,29 @@ class Volume:
     phase_since: datetime | None = None
 
     @property
+    def saved(self) -> AdvanceRetention | RetentionAnnotation | None:
+        """The annotation, in whichever of its two forms the volume has it."""
+        return self.advance or self.retention
+
+    @property
     def original_policy(self) -> str:
-        """The reclaim policy that the volume would have without Countersign."""
-        saved = self.advance or self.retention
-        if saved is None or self.policy != RETAIN:
+        """The reclaim policy that the volume would have without Countersign.
+
+        Whoever gave the volume to a PVC with another name found it on Retain, and may rely on that.
+        """
+        if self.saved is None or self.policy != RETAIN:
             return self.policy
-        return saved.policy
+        if (self.namespace, self.claim) != (self.saved.namespace, self.saved.claim):
+            return RETAIN
+        return self.saved.policy
+
+    @property
+    def has_another_pvc(self) -> bool:
+        """Whether `claimRef` no longer names the PVC that the volume was retained for."""
+        if self.saved is None:
+            return False
+        is_same_name = (self.namespace, self.claim) == (self.saved.namespace, self.saved.claim)
+        return not is_same_name or self.claim_uid not in ("", self.saved.uid)
 
     @property
     def is_retained_in_advance(self) -> bool:
@@ -103,10 +120,9 @@ class Volume:
     @property
     def creator(self) -> str:
         """The saved creator of the PVC that the volume is bound to; "" if there is none."""
-        saved = self.advance or self.retention
-        if saved is None or saved.uid != self.claim_uid:
+        if self.saved is None or self.saved.uid != self.claim_uid:
             return ""
-        return saved.creator
+        return self.saved.creator
 
     @property
     def pvc_as_target(self) -> Target:

@@ -77,3 +77,12 @@ def test_discard_names_volumes_that_stay_because_their_original_reclaim_policy_i
         == 0
     )
     assert "Not deleted (own Retain policy)   PVC payments/archive, 1Ti\n" in cluster.shown
+
+
+def test_discard_does_not_promise_to_delete_a_volume_that_was_given_to_another_pvc(cluster):
+    cluster.add_retained_deletion()
+    volume = cluster.get_objects_by_name("persistentvolumes")["pv-payments-1-0"]
+    volume["spec"]["claimRef"] = {"namespace": "payments", "name": "other"}
+    assert discard_retained_data(cluster, cluster.build_interactive_terminal("all")) == 0
+    assert "pv-payments-1-0" not in cluster.shown
+    assert "Volumes deleted: 1." in cluster.shown

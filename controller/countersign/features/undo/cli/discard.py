@@ -93,7 +93,7 @@ def discard_retained_data(
 
     Returns the exit status once the disks are deleted. Raises CountersignError.
     """
-    records = list_deletion_records(cluster)
+    records = list_deletion_records(cluster, terminal)
     retained = list_retained_volumes(cluster)
     if not name:
         _discard_deletions(cluster, terminal, records, retained, "", (), yes=yes)
@@ -238,17 +238,21 @@ def _select_volumes(
         (each.name, uid) for record in records for each in record.volumes for uid in ("", each.uid)
     }
     selected = {}
-    for name, volume in volumes.items():
-        advance = read_advance_retention(volume)
-        if advance:
-            is_released = get_string(volume, "status", "phase") != "Bound"
-            is_listed = (name, get_string(volume, "spec", "claimRef", "uid")) in listed
-            is_selected = is_released and is_listed and advance.policy != "Retain"
+    for name, document in volumes.items():
+        volume = parse_volume(document)
+        is_released = volume.phase != "Bound"
+        if is_released and (
+            volume.has_another_pvc or (volume.saved and volume.original_policy == "Retain")
+        ):
+            continue  # It stays on Retain.
+        if volume.advance:
+            is_selected = is_released and (name, volume.claim_uid) in listed
         else:
-            retention = parse_volume(volume).retention
-            is_selected = is_all or (retention is not None and retention.record in names)
+            is_selected = is_all or (
+                volume.retention is not None and volume.retention.record in names
+            )
         if is_selected:
-            selected[name] = volume
+            selected[name] = document
     return selected
 
 

@@ -52,7 +52,7 @@ def undo_changes(
     """Returns exit status 1 if something is known to be missing or not ready. Raises CountersignError."""
     # 1.
     records, history = run_concurrently(
-        lambda: list_deletion_records(cluster), lambda: HistoryStore(cluster)
+        lambda: list_deletion_records(cluster, terminal), lambda: HistoryStore(cluster)
     )
     context = Context(cluster, terminal, options, now, history, records)
     # 2.

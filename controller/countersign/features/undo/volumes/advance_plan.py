@@ -121,5 +121,10 @@ def _follow_claim(retention: AdvanceRetention, volume: Volume) -> AdvanceRetenti
     if retention.uid == volume.claim_uid:
         return retention
     return retention._replace(
-        namespace=volume.namespace, claim=volume.claim, uid=volume.claim_uid, creator="", ended=None
+        policy=volume.original_policy,
+        namespace=volume.namespace,
+        claim=volume.claim,
+        uid=volume.claim_uid,
+        creator="",
+        ended=None,
     )

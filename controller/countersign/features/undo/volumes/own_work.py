@@ -94,12 +94,16 @@ class OwnWorkRetainer:
             raise
 
     def _may_need_retaining(self, volume: Volume) -> bool:
-        if volume.advance is None or volume.policy != RETAIN:
+        if volume.policy != RETAIN or volume.original_policy == RETAIN:
             return volume.policy != RETAIN
-        # A volume that is retained in advance needs the record too: it limits how long the disk
-        # stays if its creator deletes it.
         has_record = OWN_WORK_PREFIX + volume.claim_uid in self._objects.records
-        return volume.original_policy != RETAIN and not (has_record and volume.creator)
+        if volume.retention is None:
+            # A volume that is retained in advance needs the record too: it limits how long the
+            # disk stays if its creator deletes it.
+            return not (has_record and volume.creator)
+        # So does one that an approval has retained first, since that retention may end sooner.
+        approval = self._objects.records.get(volume.retention.record)
+        return not has_record and approval is not None and not approval.restoring_into
 
     async def _retain_if_agent_created(
         self, volume: Volume, retain_until: datetime, environments: list[str]
@@ -129,9 +133,9 @@ class OwnWorkRetainer:
         if namespace := self._copies.get_namespace(volume.namespace):
             copies.append(namespace)
         await self._objects.write_deletion_record(record, copies, environments)
-        await self._objects.retain_volume(
-            self._objects.volumes.get(volume.name, volume), record.name, retain_until, creator
-        )
+        volume = self._objects.volumes.get(volume.name, volume)
+        if volume.retention is None or volume.policy != RETAIN:
+            await self._objects.retain_volume(volume, record.name, retain_until, creator)
 
     async def release_volumes_over_limit(self) -> None:
         """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""

@@ -10,6 +10,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume
+from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.document import Json
 
@@ -35,38 +36,29 @@ def plan_reclaim(
     store: RetentionStore, volume: Volume, reason: ReclaimReason, now: datetime
 ) -> Reclaim | None:
     """Returns the write that ends the volume's retention, or None if the retention must go on."""
-    saved = volume.advance or volume.retention
-    if saved is None:
+    if volume.saved is None:
         return None  # Countersign did not set this volume's policy.
 
     if reason is ReclaimReason.DISCARD:
         if volume.advance and volume.has_bound_pvc:
-            return None  # The environment retains it, whatever happens to a record.
-    elif volume.policy == RETAIN or volume.retention:
+            return None  # Its environment retains it, whatever happens to a record.
+    elif volume.policy == RETAIN:  # Otherwise somebody else has already taken it off Retain.
+        if store.may_be_in_malformed_record(volume):
+            return None  # That record's deadline is unknown.
         if reason is ReclaimReason.DEADLINE and not _is_past_deadline(store, volume, now):
             return None
-        for record in store.list_records_of(volume):
+        if other := _find_other_running_record(store, volume, now):
             if volume.retention is None:
                 return None
-            is_running = now < record.until and not record.is_discarded
-            is_other = record.name != volume.retention.record
-            if is_running and is_other and reason is not ReclaimReason.CAP:
-                return Reclaim(
-                    {}, replace(volume.retention, record=record.name, until=record.until)
-                )
+            return Reclaim({}, replace(volume.retention, record=other.name, until=other.until))
 
-    if volume.retention:
-        if (volume.has_bound_pvc and volume.claim_uid != saved.uid) or not volume.claim:
-            return Reclaim({})
-    elif not volume.claim_uid and (volume.namespace, volume.claim) != (
-        saved.namespace,
-        saved.claim,
-    ):
-        return Reclaim({})
+    if volume.has_another_pvc:
+        return Reclaim({})  # The data now belongs to whoever gave the volume to that PVC.
+    # This is Retain if the volume was on Retain from the start.
     spec: Json = {"persistentVolumeReclaimPolicy": volume.original_policy}
     if not volume.claim_uid:
         # An undo was not finished. Kubernetes deletes only a volume that counts as Released.
-        spec["claimRef"] = {"uid": saved.uid}
+        spec["claimRef"] = {"uid": volume.saved.uid}
     return Reclaim(spec)
 
 
@@ -76,7 +68,7 @@ def _is_past_deadline(store: RetentionStore, volume: Volume, now: datetime) -> b
         record = store.records.get(volume.retention.record)
         if record is None:
             return now >= volume.retention.until
-        return now >= record.ends_at
+        return record.has_ended(now)
     advance = volume.advance
     if advance is None or advance.deadline is None:
         return False
@@ -86,6 +78,16 @@ def _is_past_deadline(store: RetentionStore, volume: Volume, now: datetime) -> b
         return False
     # Times are stored without fractions of a second, so wait for the end of the deadline's second.
     return now >= advance.deadline + timedelta(seconds=1)
+
+
+def _find_other_running_record(
+    store: RetentionStore, volume: Volume, now: datetime
+) -> DeletionRecord | None:
+    for record in store.list_records_of(volume):
+        is_own = volume.retention is not None and record.name == volume.retention.record
+        if not (is_own or record.is_discarded or record.has_ended(now)):
+            return record
+    return None
 
 
 async def reclaim(

@@ -381,7 +381,7 @@ class RetentionReconciler:
             name: owned for name, owned in self._owned.items() if name in snapshot.requests
         }
         is_paused = self._release.was_record_recently_discarded
-        steps = (
+        steps: Sequence[Callable[[], Awaitable[None]]] = (
             partial(self._own_work.retain_agent_created_volumes, snapshot, is_paused),
             self._own_work.release_volumes_over_limit,
             # After own work, so that its record exists before its creator may delete the PVC.

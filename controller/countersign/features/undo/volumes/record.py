@@ -52,6 +52,10 @@ LOST_KEY: Final = "lost"
 OBJECTS_KEY: Final = "objects.json.gz"
 
 _UNDO_GRACE_PERIOD: Final = timedelta(days=1)
+_LISTS: Final = {
+    "volumes": dict,
+    **dict.fromkeys(("signers", "owners", "omitted", "notCopied", "uids", LOST_KEY), str),
+}
 
 
 class RecordKind(Enum):
@@ -124,13 +128,6 @@ class DeletionRecord(NamedTuple):
         return self.undone_at is not None
 
     @property
-    def ends_at(self) -> datetime:
-        """When the retention ends. That is a day after `until` while an undo is unfinished."""
-        if self.restoring_into and not self.is_undone:
-            return self.until + _UNDO_GRACE_PERIOD
-        return self.until
-
-    @property
     def is_namespace(self) -> bool:
         return self.target.qualified_resource == "namespaces"
 
@@ -154,6 +151,12 @@ class DeletionRecord(NamedTuple):
         """A cluster-scoped owner may have PVCs in several namespaces."""
         found = {volume.claim.partition("/")[0] for volume in self.volumes}
         return sorted({*found, self.target.effective_namespace} - {""})
+
+    def has_ended(self, now: datetime) -> bool:
+        """While an undo is unfinished, the retention lasts a day longer than `until`."""
+        if self.restoring_into and not self.is_undone:
+            return now - _UNDO_GRACE_PERIOD >= self.until
+        return now >= self.until
 
     def includes(self, entry: HistoryEntry) -> bool:
         is_in_scope = self.scope is not None and self.scope.includes_history_entry(entry)
@@ -194,10 +197,14 @@ class DeletionRecord(NamedTuple):
 
 
 def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:
-    """Raises ValueError."""
+    """Raises ValueError if any part is malformed, so that no reader meets that part later."""
     annotations = get_string_map(config_map, "metadata", "annotations")
     data = get_string_map(config_map, "data")
     stored = parse_json(data.get(RECORD_KEY, ""))
+    lost = parse_json(data.get(LOST_KEY) or "[]")
+    _check_lists({**get_mapping(stored, "history"), **get_mapping(stored), LOST_KEY: lost})
+    packed_manifests = get_string(config_map, "binaryData", OBJECTS_KEY)
+    unpack_manifests(packed_manifests)
     target = get_mapping(stored, "target")
     scope = parse_deletion_scope(stored, is_approval_unused=ANNOTATION_UNUSED in annotations)
     undone_at = None
@@ -219,9 +226,9 @@ def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:
         inventory=data.get(INVENTORY_KEY, ""),
         uid=get_uid(config_map),
         own_namespace=get_namespace(config_map),
-        packed_manifests=get_string(config_map, "binaryData", OBJECTS_KEY),
+        packed_manifests=packed_manifests,
         namespace_metadata=get_mapping(stored, "namespace"),
-        lost=parse_json(data.get(LOST_KEY) or "[]"),
+        lost=lost,
         awaits_check=INVENTORY_KEY in data and LOST_KEY not in data,
         kinds_not_copied=() if scope else get_list(stored, "notCopied"),
         restoring_into=annotations.get(ANNOTATION_UNDO, "").replace(",", " ").split(),
@@ -230,6 +237,13 @@ def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:
         is_revoked=ANNOTATION_REVOKED in annotations,
         is_unused=ANNOTATION_UNUSED in annotations,
     )
+
+
+def _check_lists(fields: JsonObject) -> None:
+    for name, item_type in _LISTS.items():
+        items = fields.get(name, [])
+        if not (isinstance(items, list) and all(isinstance(item, item_type) for item in items)):
+            raise ValueError(f"its field {name} is not a valid list")
 
 
 def _parse_volume(entry: JsonObject) -> RecordedVolume:

@@ -107,9 +107,9 @@ class VolumeReleaseReconciler:
                 StatusReport("changerequests", request.meta, (ended,))
             )
         if record:
-            ends_at = record.ends_at
+            has_ended = record.has_ended(now)
         else:
-            ends_at = max(volume.retention.until for volume in volumes if volume.retention)
+            has_ended = all(now >= volume.retention.until for volume in volumes if volume.retention)
         released = Retention(released_at=render_time(now))
         if record and record.is_discarded:
             self._discarded[name] = now
@@ -117,7 +117,7 @@ class VolumeReleaseReconciler:
             listed = self._list_retained_in_advance(record)
             await self._reclaim([*volumes, *listed], ReclaimReason.DISCARD)
             await self._close_deletion_record(record, request, released)
-        elif now >= ends_at:
+        elif has_ended:
             if await self._reclaim(volumes, ReclaimReason.DEADLINE):
                 await self._close_deletion_record(record, request, released)
         elif record and record.restoring_into:
@@ -235,7 +235,7 @@ class VolumeReleaseReconciler:
         is_allowed = volume.namespace in allowed_namespaces
         if not volume.claim_uid:
             if not is_allowed:  # The restored namespace was deleted again during the undo.
-                await self._objects.patch_volume(volume, {"claimRef": {"uid": listed.uid}})
+                await self._block_binding_if_unclaimed(listed)
             return False
         mark = volume.retention and replace(volume.retention, uid=volume.claim_uid)
         pvc = volume.pvc_as_target
@@ -278,14 +278,13 @@ class VolumeReleaseReconciler:
     async def _block_binding_if_unclaimed(self, listed: RecordedVolume) -> None:
         """Make a volume unbindable again that an undo has freed, and that no PVC has bound.
 
-        Volumes that were on Retain before have no retention annotation, and stay permanently.
-        Without this, a later PVC with the old name would get their data.
+        Otherwise a later PVC with the old name would get its data.
         """
         volume = self._objects.volumes.get(listed.name)
-        if volume is None or volume.claim_uid or volume.retention:
+        if volume is None or volume.claim_uid or volume.namespaced_pvc_name != listed.claim:
             return
-        if volume.namespaced_pvc_name == listed.claim:
-            await self._objects.patch_volume(volume, {"claimRef": {"uid": listed.uid}})
+        last_pvc = volume.saved or listed
+        await self._objects.patch_volume(volume, {"claimRef": {"uid": last_pvc.uid}})
 
     async def _close_deletion_record(
         self, record: DeletionRecord | None, request: ChangeRequest | None, retention: Retention

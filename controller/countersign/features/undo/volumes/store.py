@@ -7,7 +7,6 @@ import asyncio
 import base64
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from contextlib import suppress
 from datetime import datetime
 from http import HTTPStatus
 from typing import Final, TypeVar
@@ -84,6 +83,7 @@ class RetentionStore:
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
         self.records: dict[str, DeletionRecord] = {}
+        self._malformed: dict[str, str] = {}  # the text of each malformed record, by its name
         self._records_by_volume: dict[str, dict[str, DeletionRecord]] = {}
         watches.add_listener(_VOLUMES_PATH, self._handle_volume_event)
         watches.add_listener(self._path, self._handle_deletion_record_event)
@@ -96,6 +96,11 @@ class RetentionStore:
         """The records that list the volume, except those of unused approvals."""
         records = self._records_by_volume.get(volume.name, {})
         return [record for record in records.values() if not record.is_unused]
+
+    def may_be_in_malformed_record(self, volume: Volume) -> bool:
+        if volume.retention and volume.retention.record in self._malformed:
+            return True
+        return any(f'"{volume.name}"' in text for text in self._malformed.values())
 
     def does_target_store_retained_data(self, target: Target) -> bool:
         """Whether the target itself may store retained data.
@@ -130,9 +135,13 @@ class RetentionStore:
     def _handle_deletion_record_event(self, event: str, document: JsonObject) -> None:
         name = get_name(document)
         record = None
+        self._malformed.pop(name, None)
         if event != "DELETED" and LABEL_KEPT in get_mapping(document, "metadata", "labels"):
-            with suppress(ValueError):
+            try:
                 record = parse_deletion_record(document)
+            except ValueError as error:
+                _log.warning("the record %s is malformed, so its volumes stay: %s", name, error)
+                self._malformed[name] = get_string(document, "data", RECORD_KEY)
         if record or name in self.records:
             self._cache_record(name, record)
             self._wake()
@@ -207,17 +216,13 @@ class RetentionStore:
             )
             await self.retain_in_advance(volume, retention)
             return
-        policy = volume.policy
         if volume.retention:
-            policy, retain_until = (
-                volume.retention.policy,
-                max(retain_until, volume.retention.until),
-            )
+            retain_until = max(retain_until, volume.retention.until)
         mark = RetentionAnnotation(
             volume.namespace,
             volume.claim,
             volume.claim_uid,
-            policy,
+            volume.original_policy,
             deletion_record_name,
             retain_until,
             creator,

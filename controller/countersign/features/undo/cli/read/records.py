@@ -10,6 +10,7 @@ from functools import partial
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.remedies import NOT_INSTALLED
+from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     get_object_or_empty,
@@ -24,14 +25,19 @@ from countersign.features.undo.volumes.record import (
     RecordKind,
     parse_deletion_record,
 )
-from countersign.kube.document import JsonObject, get_list, get_string
+from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 __all__ = ["DeletionRecord", "RecordKind", "RecordedVolume"]
 
 
-def list_deletion_records(cluster: KubectlClient) -> list[DeletionRecord]:
-    """The records of retained deletions, newest first. Raises CountersignError."""
+def list_deletion_records(
+    cluster: KubectlClient, terminal: Terminal | None = None
+) -> list[DeletionRecord]:
+    """The records of retained deletions, newest first. Raises CountersignError.
+
+    It skips a malformed record, and names it if there is a `terminal`.
+    """
     # This binding names Countersign's namespace. Agents cannot change the binding, but they could
     # create a namespace with any name.
     binding = get_object_or_empty(
@@ -41,8 +47,16 @@ def list_deletion_records(cluster: KubectlClient) -> list[DeletionRecord]:
         raise CountersignError(NOT_INSTALLED)
     own_namespace = get_string(get_list(binding, "subjects")[0], "namespace")
     path = f"/api/v1/namespaces/{own_namespace}/configmaps"
-    found = list_all_pages(cluster, path, f"{LABEL_KEPT}=true")
-    return sorted(map(parse_deletion_record, found), key=lambda each: each.approved, reverse=True)
+    records = []
+    for config_map in list_all_pages(cluster, path, f"{LABEL_KEPT}=true"):
+        try:
+            records.append(parse_deletion_record(config_map))
+        except ValueError as error:
+            if terminal:
+                name = f"{own_namespace}/{get_name(config_map)}"
+                warning = f"Warning: skipped the malformed retention record {name}: {error}. Its volumes stay retained until you repair that ConfigMap."
+                terminal.print_line(style_yellow(warning))
+    return sorted(records, key=lambda record: record.approved, reverse=True)
 
 
 def read_volumes_of(

@@ -27,7 +27,7 @@ from countersign.presentation.text import format_count
 def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: datetime) -> None:
     """Raises CountersignError."""
     stored, volumes = run_concurrently(
-        lambda: list_deletion_records(cluster), lambda: list_retained_volumes(cluster)
+        lambda: list_deletion_records(cluster, terminal), lambda: list_retained_volumes(cluster)
     )
     records = select_executed(cluster, stored)
     entries = _read_history_since(cluster, records)
