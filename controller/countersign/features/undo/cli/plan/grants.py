@@ -126,7 +126,7 @@ class GrantChecker:
                 account = get_string(get_pod_spec(workload), "serviceAccountName") or "default"
                 key = (place.namespace, account)
                 if after.is_privileged(*key) and not before.is_privileged(*key):
-                    line = f"They would make the ServiceAccount {account} privileged, and with it {place.display_name}, which the agent {agent} created or changed. Check that workload, or delete it first."
+                    line = f"This undo would make the ServiceAccount {account} privileged, and with it {place.display_name}, which the agent {agent} created or changed. Check that workload, or delete it first."
                     lines.append(sanitize_line(line))
         return lines
 

@@ -52,7 +52,7 @@ class Cause(Enum):
         "its namespace has been created again. To restore into it, add --into-existing"
     )
     OTHER_NAMESPACE = "it is from another namespace of this name. To restore it into this one, add --into-existing. To go on without it, add --except KIND/NAME"
-    PRIVILEGED = "it is privileged. If its previous version is legitimate, add --privileged"
+    PRIVILEGED = "it is privileged. If its previous version is legitimate and should apply today, add --privileged"
     # Missing knowledge
     COPY_LOST = "its previous version is not available: {}"
     NO_COPY = "the history has no copy of it. Unless it still exists, recreate it from your own manifests or backups"
