@@ -9,14 +9,14 @@ import pytest
 
 from countersign.features.undo.cli.undo import undo_command
 from countersign.kube.errors import CountersignError
-from tests.features.undo.cli._history import HistoryCluster, build
-from tests.features.undo.cli.test_always_recorded import (
+from tests.features.undo.cli._deletions import (
     PRUNE,
     create,
     delete,
     list_deletions,
     list_names,
 )
+from tests.features.undo.cli._history import HistoryCluster, build
 from tests.support.objects import HOUR, NOW
 
 OPERATOR = "system:serviceaccount:operators:postgres"

@@ -4,25 +4,19 @@ import json
 
 import pytest
 
-from countersign.api.names import ANNOTATION_CREATED_BY, API_VERSION
+from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.kube.document import get_uid
+from tests.features.undo.cli._agents import ACCOUNT, register
+from tests.features.undo.cli._deletions import delete_namespace
 from tests.features.undo.cli._history import RBAC, build, build_binding
-from tests.features.undo.cli.test_always_recorded import delete_namespace
-from tests.features.undo.cli.test_released_volumes import Cluster
+from tests.features.undo.cli._released import Cluster
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import HOUR, KIRO, NOW
 
-ACCOUNT = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}
 ACCOUNTS = {"kind": "Group", "name": "system:serviceaccounts:agents"}
 TEAM = {"kind": "Group", "name": "team"}
 CI = {"kind": "ServiceAccount", "namespace": "shop", "name": "ci"}
 DELETES = [{"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["delete"]}]
-
-
-def register(shop, subject):
-    identity = build("AgentIdentity", "kiro", "", spec={"sponsors": ["al"], "subjects": [subject]})
-    identity["metadata"]["uid"] = "identity"
-    shop.objects["agentidentities", "", "kiro"] = identity | {"apiVersion": API_VERSION}
 
 
 @pytest.mark.parametrize(

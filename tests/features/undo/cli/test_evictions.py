@@ -9,9 +9,9 @@ from countersign.features.undo.cli.doctor import check_undo
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time, render_time_microseconds
 from tests.cli.commands._team import build_environment
+from tests.features.undo.cli._deletions import PRUNE, create, delete, delete_namespace
 from tests.features.undo.cli._history import STORE, HistoryCluster, build
-from tests.features.undo.cli.test_always_recorded import PRUNE, create, delete, delete_namespace
-from tests.features.undo.cli.test_released_volumes import Cluster
+from tests.features.undo.cli._released import Cluster
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import HOUR, KIRO, NOW
 

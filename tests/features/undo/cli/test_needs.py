@@ -8,6 +8,7 @@ import pytest
 from countersign.features.undo.cli.plan.helm_manifest import Reference, parse_manifest
 from countersign.features.undo.cli.verify import needs
 from countersign.kube.document import get_owner_uids, get_uid
+from tests.features.undo.cli._deletions import PRUNE, create, delete, list_names
 from tests.features.undo.cli._history import (
     FORBIDDEN,
     HistoryCluster,
@@ -15,7 +16,6 @@ from tests.features.undo.cli._history import (
     build_helm_record,
     refer_to,
 )
-from tests.features.undo.cli.test_always_recorded import PRUNE, create, delete, list_names
 from tests.features.undo.history._recorded import COLLECTOR
 
 MINUTE = timedelta(minutes=1)

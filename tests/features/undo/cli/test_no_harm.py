@@ -12,8 +12,8 @@ from countersign.cli.status import Status
 from countersign.features.undo.cli.apply.quotas import fits_quota_without
 from countersign.kube.document import get_uid
 from tests.features.undo.cli._history import CONFLICT, IMMUTABLE, build
+from tests.features.undo.cli._released import Cluster, replace_pvc_of_a_workload
 from tests.features.undo.cli._retained import build_manifest
-from tests.features.undo.cli.test_released_volumes import Cluster, replace_pvc_of_a_workload
 from tests.support.objects import KIRO
 
 POLICY = """The configmaps "settings" is invalid: : ValidatingAdmissionPolicy 'a' with binding 'a' denied request: withdrawn"""

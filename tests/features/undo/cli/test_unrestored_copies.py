@@ -4,8 +4,8 @@ import re
 
 import pytest
 
+from tests.features.undo.cli._deletions import PRUNE, create, delete
 from tests.features.undo.cli._history import build
-from tests.features.undo.cli.test_always_recorded import PRUNE, create, delete
 from tests.support.objects import KIRO
 
 KEY = build("Secret", "key")

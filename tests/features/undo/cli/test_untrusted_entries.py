@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._agents import ACCOUNT, register
 from tests.features.undo.cli._history import RBAC, STORE, HistoryCluster, build, build_binding
-from tests.features.undo.cli.test_cluster_of_today import ACCOUNT, register
 from tests.support.objects import NOW
 
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"

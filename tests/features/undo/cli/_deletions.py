@@ -1,0 +1,47 @@
+"""Fills a HistoryCluster with the entries of `recordDeletions: Always`."""
+
+from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.kube.document import get_owner_uids
+from tests.features.undo.cli._history import (
+    build,
+    refer_to,
+)
+from tests.features.undo.history._recorded import COLLECTOR
+from tests.support.objects import NOW
+
+SHOP = build("Namespace", "shop", "")
+PRUNE = {"namespace": "shop", "by": "argo", "since": NOW}
+
+
+def create(cluster, name, kind="Secret", owner=None, by="", value="b2xk"):
+    metadata = {"ownerReferences": [refer_to(owner)]} if owner else {}
+    return cluster.create(build(kind, name, metadata=metadata, data={"a": value}), by)
+
+
+def attempt(cluster, document, by="argo"):
+    old = cluster.read(document)
+    return cluster.record("DELETE", old, {}, by, always=True, owners=tuple(get_owner_uids(old)))
+
+
+def delete(cluster, document, by="argo"):
+    name = attempt(cluster, document, by)
+    cluster.delete(document, by="")
+    return name
+
+
+def delete_namespace(cluster):
+    cluster.create(build("ServiceAccount", "default"))
+    name = attempt(cluster, SHOP)
+    for each in [each for key, each in cluster.objects.items() if key[1] == "shop"]:
+        delete(cluster, each, COLLECTOR)
+    cluster.delete(SHOP, by="")
+    return name
+
+
+def list_names(cluster):
+    return sorted(key[2] for key in cluster.objects if key[1] == "shop" and key[2] != "default")
+
+
+def list_deletions(cluster):
+    print_restorable_deletions(cluster, cluster._open_terminal(None), cluster.now())
+    return " ".join(cluster.shown.split())
