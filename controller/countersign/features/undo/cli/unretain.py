@@ -9,14 +9,15 @@ import shlex
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention, read_advance_retention
+from countersign.api.advance_retention import LABEL_VALUE
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
+from countersign.api.retained_volumes import Volume, parse_volume
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.confirmation import require_confirmation
 from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.terminal import Terminal, style_bold, style_red
 from countersign.features.undo.cli.dialog import explain_permission_errors
-from countersign.kube.document import JsonObject, get_name, get_string, get_uid, is_terminating
+from countersign.kube.document import get_name, get_string, get_uid, is_terminating
 
 _EXAMPLES: Final = """\
   {program} unretain    after an uninstallation or a rollback"""
@@ -45,11 +46,11 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
     """Returns exit status 1 if a volume could not be changed. Raises CountersignError."""
     volumes = list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}={LABEL_VALUE}")
     in_use = _list_uids_of_pvcs_in_use(cluster)
-    bound = []
-    for volume in volumes:
-        retention = read_advance_retention(volume)
-        if retention and get_string(volume, "spec", "claimRef", "uid") in in_use:
-            bound.append((volume, retention))
+    bound = [
+        volume
+        for volume in map(parse_volume, volumes)
+        if volume.advance and volume.claim_uid in in_use
+    ]
     if len(bound) < len(volumes):
         terminal.print_line(
             f"Volumes that stay on Retain, because their PVCs are gone or being deleted: {len(volumes) - len(bound)}."
@@ -60,23 +61,20 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
     terminal.print_line(style_bold("Give these volumes their reclaim policy back"))
     terminal.print_table(
         ("VOLUME", "PVC", "POLICY"),
-        [
-            (get_name(each), f"{saved.namespace}/{saved.claim}", saved.policy)
-            for each, saved in bound
-        ],
+        [(volume.name, volume.namespaced_pvc_name, volume.original_policy) for volume in bound],
     )
     if not yes:
         question = "With the policy Delete, deleting a PVC deletes its disk. Continue?"
         require_confirmation(terminal, question, "--yes")
     failures = 0
-    for volume, retention in bound:
+    for volume in bound:
         try:
-            _restore_policy(cluster, volume, retention)
+            _restore_policy(cluster, volume)
         except KubectlError as error:
             if error.is_rbac_denial:
                 raise
             failures += 1
-            terminal.print_line(style_red(f"Not changed: {get_name(volume)}."), f" {error}")
+            terminal.print_line(style_red(f"Not changed: {volume.name}."), f" {error}")
     terminal.print_line(f"Volumes with their own reclaim policy again: {len(bound) - failures}.")
     if failures:
         terminal.print_line("Fix the errors above, then run the same command again.")
@@ -94,19 +92,13 @@ def _list_uids_of_pvcs_in_use(cluster: KubectlClient) -> set[str]:
     }
 
 
-def _restore_policy(
-    cluster: KubectlClient, volume: JsonObject, retention: AdvanceRetention
-) -> None:
+def _restore_policy(cluster: KubectlClient, volume: Volume) -> None:
     """The patch fails if the volume was released while the user read the question."""
     metadata = {
-        "resourceVersion": get_string(volume, "metadata", "resourceVersion"),
+        "resourceVersion": volume.version,
         "labels": {LABEL_KEPT: None},
         "annotations": {ANNOTATION_KEPT: None},
     }
-    policy = get_string(volume, "spec", "persistentVolumeReclaimPolicy")
-    if policy == "Retain":
-        policy = retention.policy
-    patch = json.dumps({"metadata": metadata, "spec": {"persistentVolumeReclaimPolicy": policy}})
-    cluster.run_text(
-        "patch", "persistentvolume", get_name(volume), "--type=merge", f"--patch={patch}"
-    )
+    spec = {"persistentVolumeReclaimPolicy": volume.original_policy}
+    patch = json.dumps({"metadata": metadata, "spec": spec})
+    cluster.run_text("patch", "persistentvolume", volume.name, "--type=merge", f"--patch={patch}")
