@@ -25,7 +25,7 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
-from countersign.kube.times import parse_time, render_time
+from countersign.kube.times import parse_optional_time, parse_time, render_time
 
 RETAIN: Final = "Retain"
 
@@ -141,9 +141,13 @@ class Volume:
 
 
 def parse_volume(document: JsonObject) -> Volume:
-    spec, claim = get_mapping(document, "spec"), get_mapping(document, "spec", "claimRef")
-    marked = LABEL_KEPT in get_string_map(document, "metadata", "labels")
+    spec = get_mapping(document, "spec")
+    claim = get_mapping(spec, "claimRef")
     advance = read_advance_retention(document)
+    retention = None
+    if advance is None and LABEL_KEPT in get_string_map(document, "metadata", "labels"):
+        annotation = get_string(document, "metadata", "annotations", ANNOTATION_KEPT)
+        retention = _parse_retention_annotation(annotation)
     return Volume(
         name=get_name(document),
         uid=get_uid(document),
@@ -154,25 +158,14 @@ def parse_volume(document: JsonObject) -> Volume:
         namespace=get_string(claim, "namespace"),
         claim=get_string(claim, "name"),
         claim_uid=get_string(claim, "uid"),
-        retention=_parse_retention_annotation(
-            get_string_map(document, "metadata", "annotations").get(ANNOTATION_KEPT, "")
-        )
-        if marked and advance is None
-        else None,
-        created=_read_time(document, "metadata", "creationTimestamp"),
+        retention=retention,
+        created=parse_optional_time(get_string(document, "metadata", "creationTimestamp")),
         advance=advance,
         has_advance_label=has_advance_label(document),
         storage_class=get_string(spec, "storageClassName"),
         policy_manager=_find_policy_manager(document),
-        phase_since=_read_time(document, "status", "lastPhaseTransitionTime"),
+        phase_since=parse_optional_time(get_string(document, "status", "lastPhaseTransitionTime")),
     )
-
-
-def _read_time(document: JsonObject, *path: str) -> datetime | None:
-    text = get_string(document, *path)
-    if not text:
-        return None
-    return parse_time(text)
 
 
 def _find_policy_manager(volume: JsonObject) -> str:

@@ -94,8 +94,10 @@ class OwnWorkRetainer:
             raise
 
     def _may_need_retaining(self, volume: Volume) -> bool:
-        if volume.policy != RETAIN or volume.original_policy == RETAIN:
-            return volume.policy != RETAIN
+        if volume.policy != RETAIN:
+            return True
+        if volume.original_policy == RETAIN:
+            return False
         has_record = OWN_WORK_PREFIX + volume.claim_uid in self._objects.records
         if volume.retention is None:
             # A volume that is retained in advance needs the record too: it limits how long the

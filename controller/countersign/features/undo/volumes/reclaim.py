@@ -2,6 +2,8 @@
 
 The operator takes a volume off Retain nowhere else. Approvals, own work and `retainVolumes: Always`
 only say why they ask, and `plan_reclaim` has every condition under which the answer is no.
+
+A person can do so with `unretain`, but only for a volume whose PVC is in use (cli/unretain.py).
 """
 
 from dataclasses import replace
@@ -17,6 +19,7 @@ from countersign.kube.document import Json
 
 class ReclaimReason(Enum):
     DEADLINE = auto()
+    """A bound volume has none while an environment retains it always (advance_plan.py)."""
     UNUSED_APPROVAL = auto()
     """The approval has ended, and a live read shows that the volume's PVC is not being deleted."""
     CAP = auto()
@@ -39,6 +42,9 @@ def plan_reclaim(
     if volume.saved is None:
         return None  # Countersign did not set this volume's policy.
 
+    is_in_use = volume.has_bound_pvc and not volume.has_another_pvc
+    if reason is ReclaimReason.UNUSED_APPROVAL and not is_in_use:
+        return None  # Its PVC was deleted all the same.
     if reason is ReclaimReason.DISCARD:
         if volume.advance and volume.has_bound_pvc:
             return None  # Its environment retains it, whatever happens to a record.

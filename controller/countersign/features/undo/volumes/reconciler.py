@@ -120,12 +120,8 @@ class RetentionReconciler:
         volumes = summarize_volume_count_and_size(await self._find_affected_volumes(change_request))
         if not span:
             return volumes._replace(lost=(*filter(None, [volumes.volume_count_and_size]), *lost))
-        return volumes._replace(
-            span=render_duration(span),
-            objects=self._describe_recorded_objects(change_request),
-            lost=tuple(lost),
-            covers_all_objects=self._accounts_for_all_cascaded_objects(change_request),
-        )
+        retention = volumes._replace(span=render_duration(span), lost=tuple(lost))
+        return self._promise_objects(change_request, retention)
 
     async def get_history_write_error(self) -> str:
         return await self._history.get_write_error()
@@ -155,34 +151,22 @@ class RetentionReconciler:
             return retention._replace(objects="", lost=(warning, *lost), covers_all_objects=True)
         if lost == retention.lost:
             return retention
-        span = (
-            ""
-            if retention.until
-            else render_duration(get_retention_period(change_request, snapshot))
-        )
-        return retention._replace(
-            span=span,
-            objects=self._describe_recorded_objects(change_request),
-            lost=lost,
-            covers_all_objects=self._accounts_for_all_cascaded_objects(change_request),
-        )
+        span = ""
+        if not retention.until:
+            span = render_duration(get_retention_period(change_request, snapshot))
+        return self._promise_objects(change_request, retention._replace(span=span, lost=lost))
 
     def _describe_recorded_objects(self, change_request: ChangeRequest) -> str:
-        return (
-            describe_objects_saved_in_history(change_request, secrets=self._history.secrets)
-            if self._history.enabled
-            else ""
-        )
+        if not self._history.enabled:
+            return ""
+        return describe_objects_saved_in_history(change_request, secrets=self._history.secrets)
 
-    def _accounts_for_all_cascaded_objects(self, change_request: ChangeRequest) -> bool:
-        """Whether the descriptions for reviewers cover all that is deleted with the target.
-
-        They come from `describe_objects_saved_in_history` and `describe_unrestorable_objects`.
-        """
-        return change_request.target.kind == NAMESPACES or (
-            bool(self._describe_recorded_objects(change_request))
-            and has_cascading_deletions(change_request)
-        )
+    def _promise_objects(self, request: ChangeRequest, retention: Retention) -> Retention:
+        """Adds what the history records, and whether that and `lost` cover all that is deleted."""
+        objects = self._describe_recorded_objects(request)
+        records_dependents = bool(objects) and has_cascading_deletions(request)
+        covers_all = request.target.kind == NAMESPACES or records_dependents
+        return retention._replace(objects=objects, covers_all_objects=covers_all)
 
     def is_ready_for_deletion(self, change_request: ChangeRequest, snapshot: Snapshot) -> bool:
         """Whether the deletion may begin, once `retain_data_of_approved_deletion` has returned.
@@ -225,6 +209,7 @@ class RetentionReconciler:
         affected_volumes = await self._find_affected_volumes(change_request)
         if not affected_volumes and not self._describe_recorded_objects(change_request):
             return planned_retention
+        names = {volume.name for volume in affected_volumes}
         until = approval_expiry + span
         if record:
             until = max(record.until, until)
@@ -234,7 +219,7 @@ class RetentionReconciler:
             or record.is_unused
             or record.scope is None
             or record.scope.promised != is_promised
-            or not {volume.name for volume in affected_volumes} <= set(record.volume_names)
+            or not names <= set(record.volume_names)
         ):
             target = change_request.target
             wanted = DeletionRecord(
@@ -260,16 +245,13 @@ class RetentionReconciler:
             lambda volume: self._objects.retain_volume(volume, name, until),
         )
         retained = [
-            each
-            for each in self._objects.volumes.values()
-            if each in affected_volumes or (each.retention and each.retention.record == name)
+            volume
+            for volume in self._objects.volumes.values()
+            if volume.name in names or (volume.retention and volume.retention.record == name)
         ]
-        return summarize_volume_count_and_size(retained)._replace(
-            until=until.date(),
-            objects=self._describe_recorded_objects(change_request),
-            lost=planned_retention.lost,
-            covers_all_objects=self._accounts_for_all_cascaded_objects(change_request),
-        )
+        retention = summarize_volume_count_and_size(retained)
+        retention = retention._replace(until=until.date(), lost=planned_retention.lost)
+        return self._promise_objects(change_request, retention)
 
     def is_data_retained(self, change_request: ChangeRequest) -> bool:
         """Whether a deletion's data is retained now.
@@ -278,19 +260,15 @@ class RetentionReconciler:
         """
         self._objects.check()
         record = self._objects.records.get(change_request.meta.name)
-        volumes = (
-            [self._objects.volumes.get(each.name) for each in record.volumes] if record else []
-        )
-        return record is not None and all(
-            volume is not None and volume.policy == RETAIN for volume in volumes
-        )
+        if record is None:
+            return False
+        volumes = map(self._objects.volumes.get, record.volume_names)
+        return all(volume is not None and volume.policy == RETAIN for volume in volumes)
 
     async def _find_affected_volumes(self, change_request: ChangeRequest) -> list[Volume]:
         """The volumes whose PVCs would be deleted with the target. Raises CountersignError."""
-        target, bound = (
-            change_request.target,
-            [each for each in self._objects.volumes.values() if each.has_bound_pvc],
-        )
+        target = change_request.target
+        bound = [volume for volume in self._objects.volumes.values() if volume.has_bound_pvc]
         if target.kind == NAMESPACES:
             return [each for each in bound if each.namespace == target.name]
         if target.kind == PVCS:
@@ -349,9 +327,7 @@ class RetentionReconciler:
                 record = record._replace(inventory=render_inventory(inventory))
         await self._objects.write_deletion_record(record, claims, request.environments)
 
-    def _volume_needs_retaining(
-        self, volume: Volume, deletion_record_name: str, retain_until: datetime
-    ) -> bool:
+    def _volume_needs_retaining(self, volume: Volume, record_name: str, until: datetime) -> bool:
         """Whether the volume must still be retained for this record.
 
         If several deletions cover it, such as those of its namespace and of its PVC alone, it
@@ -361,12 +337,10 @@ class RetentionReconciler:
             return True
         if volume.retention is None:
             return False
-        if volume.retention.record == deletion_record_name:
-            return volume.retention.until < retain_until
-        ours, other = (
-            self._objects.records.get(name)
-            for name in (deletion_record_name, volume.retention.record)
-        )
+        if volume.retention.record == record_name:
+            return volume.retention.until < until
+        ours = self._objects.records.get(record_name)
+        other = self._objects.records.get(volume.retention.record)
         return (
             ours is None
             or other is None

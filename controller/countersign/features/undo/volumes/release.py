@@ -59,15 +59,10 @@ class VolumeReleaseReconciler:
         # By change request: when the operator first saw that it was rejected or had expired.
         self._ended_unexecuted_at: dict[str, datetime] = {}
 
-    def was_record_recently_discarded(self, deletion_record_name: str) -> bool:
-        """Whether somebody has just discarded this record.
-
-        If so, its volumes must not be retained again yet.
-        """
-        return (
-            deletion_record_name in self._discarded
-            and self._clock.now() - self._discarded[deletion_record_name] < _PAUSE_AFTER_DISCARD
-        )
+    def was_record_recently_discarded(self, name: str) -> bool:
+        """If somebody has just discarded a record, its volumes must not be retained again yet."""
+        discarded_at = self._discarded.get(name)
+        return discarded_at is not None and self._clock.now() - discarded_at < _PAUSE_AFTER_DISCARD
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Processes all deletion records and retained volumes. Raises CountersignError."""
@@ -144,9 +139,10 @@ class VolumeReleaseReconciler:
 
         The record of a namespace stays, since its approval also covered deleting the objects in it.
         """
-        still_bound = [volume for volume in volumes if await self._is_bound_to_original_pvc(volume)]
-        are_reclaimed = await self._reclaim(still_bound, ReclaimReason.UNUSED_APPROVAL)
-        if not are_reclaimed or len(still_bound) < len(volumes):
+        bound = [volume for volume in volumes if volume.has_bound_pvc]
+        in_use = [pv for pv in bound if await self._exists_and_is_not_terminating(pv.pvc_as_target)]
+        are_reclaimed = await self._reclaim(in_use, ReclaimReason.UNUSED_APPROVAL)
+        if not are_reclaimed or len(in_use) < len(volumes):
             return
         for volume in self._list_retained_in_advance(record):
             if not await self._exists_and_is_not_terminating(volume.pvc_as_target):
@@ -173,34 +169,20 @@ class VolumeReleaseReconciler:
                 found.append(volume)
         return found
 
-    async def _was_rejected_or_expired_unused(
-        self, change_request: ChangeRequest, now: datetime
-    ) -> bool:
+    async def _was_rejected_or_expired_unused(self, request: ChangeRequest, now: datetime) -> bool:
         """Whether the request was rejected or has expired, and its target was not deleted.
 
         False while that is unclear: deleting a namespace takes a while, and a reviewer may reject
         the request during that time.
         """
-        status = self._statuses.get_cached_status(
-            "changerequests", change_request.meta.name, change_request.meta.uid
-        )
-        outcome = read_change_request_progress(status).outcome
-        if outcome not in _NOT_EXECUTED_OUTCOMES:
-            self._ended_unexecuted_at.pop(change_request.meta.name, None)
+        name = request.meta.name
+        status = self._statuses.get_cached_status("changerequests", name, request.meta.uid)
+        if read_change_request_progress(status).outcome not in _NOT_EXECUTED_OUTCOMES:
+            self._ended_unexecuted_at.pop(name, None)
             return False
-        if now - self._ended_unexecuted_at.setdefault(change_request.meta.name, now) < IN_FLIGHT:
+        if now - self._ended_unexecuted_at.setdefault(name, now) < IN_FLIGHT:
             return False
-        return await self._exists_and_is_not_terminating(change_request.target)
-
-    async def _is_bound_to_original_pvc(self, volume: Volume) -> bool:
-        """Whether the volume is still bound to the PVC in its retention annotation.
-
-        False if that PVC is being deleted, or cannot be read.
-        """
-        mark = volume.retention
-        if mark is None or not volume.has_bound_pvc or volume.claim_uid != mark.uid:
-            return False
-        return await self._exists_and_is_not_terminating(volume.pvc_as_target)
+        return await self._exists_and_is_not_terminating(request.target)
 
     async def _exists_and_is_not_terminating(self, target: Target) -> bool:
         try:

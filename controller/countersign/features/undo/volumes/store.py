@@ -65,8 +65,8 @@ class RetentionStore:
     `volumes` has all PersistentVolumes of the cluster, and `records` has our deletion records. Both
     are keyed by name.
 
-    The writes raise ApiError. One to a volume raises ConflictError if the volume has changed since
-    it was read, because the write was then planned for a state that is over.
+    Calls to the API server raise ApiError. A write to a volume raises ConflictError if the volume
+    has changed since it was read, because the write was planned for its old state.
     """
 
     def __init__(
@@ -237,10 +237,9 @@ class RetentionStore:
         Manifests that it already has are preserved, since their objects may no longer exist.
         Without an `inventory`, the record keeps its current one. Raises ApiError.
         """
-        path = f"{self._path}/{record.name}"
         manifests = []
         if record.name in self.records:
-            manifests = _unpack_manifests(await self._api.get(path))
+            manifests = _unpack_manifests(await self._fetch_record(record))
         contents, manifests = add_copies(render_deletion_record(record), manifests, copies)
         data = {RECORD_KEY: render_canonical_json(contents)}
         if record.inventory:
@@ -259,16 +258,21 @@ class RetentionStore:
             "binaryData": _pack_manifests(manifests),
         }
         try:
-            answer = await self._api.create(self._path, body)
+            self._handle_deletion_record_event("ADDED", await self._api.create(self._path, body))
         except ConflictError:
             metadata = {"annotations": {**annotations, ANNOTATION_UNUSED: None}}
-            answer = await self._api.patch(path, {**body, "metadata": metadata})
+            await self._patch_record(record, {**body, "metadata": metadata})
+
+    async def _fetch_record(self, record: DeletionRecord) -> JsonObject:
+        return await self._api.get(f"{self._path}/{record.name}")
+
+    async def _patch_record(self, record: DeletionRecord, patch: Json) -> None:
+        answer = await self._api.patch(f"{self._path}/{record.name}", patch)
         self._handle_deletion_record_event("MODIFIED", answer)
 
     async def update_copies(self, record: DeletionRecord, copies: Iterable[Copy]) -> None:
         """Replaces the copies that the record has, if they differ. Raises ApiError."""
-        path = f"{self._path}/{record.name}"
-        live = await self._api.get(path)
+        live = await self._fetch_record(record)
         try:
             old_details = parse_json(get_string(live, "data", RECORD_KEY))
             old_manifests = _unpack_manifests(live)
@@ -290,26 +294,22 @@ class RetentionStore:
             "data": {RECORD_KEY: render_canonical_json(details)},
             "binaryData": _pack_manifests(manifests),
         }
-        self._handle_deletion_record_event("MODIFIED", await self._api.patch(path, patch))
+        await self._patch_record(record, patch)
 
     async def annotate_record_with_time(
         self, record: DeletionRecord, annotation: str, at: datetime
     ) -> None:
         """Set an annotation on the deletion record to a timestamp. Raises ApiError."""
         metadata = {"uid": record.uid, "annotations": {annotation: render_time(at)}}
-        answer = await self._api.patch(f"{self._path}/{record.name}", {"metadata": metadata})
-        self._handle_deletion_record_event("MODIFIED", answer)
+        await self._patch_record(record, {"metadata": metadata})
 
     async def fetch_inventory(self, record: DeletionRecord) -> list[InventoryItem]:
-        """Raises ApiError."""
-        live = await self._api.get(f"{self._path}/{record.name}")
-        return parse_inventory(get_string(live, "data", INVENTORY_KEY))
+        return parse_inventory(get_string(await self._fetch_record(record), "data", INVENTORY_KEY))
 
     async def record_lost_object_names(self, record: DeletionRecord, names: Sequence[str]) -> None:
         """Store in the deletion record which objects cannot be restored. Raises ApiError."""
         patch = {"metadata": {"uid": record.uid}, "data": {LOST_KEY: render_canonical_json(names)}}
-        answer = await self._api.patch(f"{self._path}/{record.name}", patch)
-        self._handle_deletion_record_event("MODIFIED", answer)
+        await self._patch_record(record, patch)
 
     async def delete_deletion_record(self, record: DeletionRecord) -> None:
         """Delete a deletion record, unless it is already gone. Raises ApiError."""
