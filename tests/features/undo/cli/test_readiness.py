@@ -9,7 +9,7 @@ from countersign.features.undo.cli import undo
 from countersign.features.undo.cli.verify import readiness
 from countersign.features.undo.cli.verify.rollouts import describe_unfinished_rollout
 from tests.features.undo.cli._history import FORBIDDEN, build, refer_to
-from tests.support.objects import KIRO
+from tests.support.objects import KIRO, NOW
 
 MINUTE = timedelta(minutes=1)
 READY = {"observedGeneration": 1, "replicas": 1, "availableReplicas": 1, "updatedReplicas": 1}
@@ -146,6 +146,28 @@ def test_repeated_command_waits_again(shop, clock, names, is_deleted):
     assert shop.shown.endswith("0 of 1, after 1m. To wait again, run the same command.\n")
     shop.update(web, by="", status=READY)
     assert shop.undo(*names, wait=MINUTE) == 0
+
+
+@pytest.mark.parametrize(
+    ("names", "selection"),
+    [
+        (["shop/password"], {}),
+        ([], {"namespace": "shop", "by": "operator", "since": NOW}),
+        ([], {"namespace": "shop", "all_deletions": True, "since": NOW}),
+    ],
+)
+def test_repeated_command_waits_again_for_a_workload_that_returned_as_a_need(
+    shop, names, selection
+):
+    database = shop.create(build_workload("StatefulSet", "db"))
+    owned = {"ownerReferences": [refer_to(database)]}
+    password = shop.create(build("Secret", "password", metadata=owned))
+    for document, user in ((password, "operator"), (database, "erin")):
+        shop.record("DELETE", document, {}, user, always=True)
+        shop.delete(document, by="")
+    for _ in range(2):
+        assert shop.undo(*names, **selection, wait=MINUTE, privileged=True) == 1
+        assert "Not ready: statefulsets.apps shop/db" in shop.shown
 
 
 def test_ready_workloads_do_not_hide_an_object_that_is_not_undone(shop, clock):

@@ -13,7 +13,9 @@ from typing import Final, NamedTuple
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.needs import list_needs
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
     is_deleted,
     list_all_pages,
@@ -57,6 +59,7 @@ def check_readiness(context: Context, outcomes: Sequence[Outcome]) -> bool:
             )
         return True
     _name_custom_resources(terminal, steps)
+    workloads = sorted({*workloads, *_find_needed_workloads(context.cluster, steps)})
     if not workloads:
         terminal.print_line("No workload was restored or reverted, so there is none to wait for.")
         return True
@@ -82,6 +85,24 @@ def _is_in_previous_state(outcome: Outcome) -> bool:
     if not outcome.is_done or step.action is UndoAction.DELETE:
         return False
     return step.writes or (step.action is UndoAction.NOTHING and bool(step.live))
+
+
+def _find_needed_workloads(
+    cluster: KubectlClient, steps: Sequence[UndoStep]
+) -> list[ObjectLocation]:
+    """The existing owners and workloads of Helm releases.
+
+    A plan has them only while they are absent, so a repeated command would not wait for them.
+    """
+    kinds = ServedKinds(cluster)
+    needed = set()
+    for step in steps:
+        for need in list_needs(step, kinds):
+            if need.place.qualified_resource in WORKLOADS:
+                needed.add(need.place)
+    needed -= {step.place for step in steps}
+    found = try_reading_live_objects(cluster, needed).found
+    return [place for place, workload in found.items() if workload]
 
 
 def _name_suspended_jobs(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
