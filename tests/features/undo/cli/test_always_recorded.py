@@ -186,3 +186,16 @@ def test_discard_erases_both_copies_of_a_deletion(cluster, name):
     cluster.delete(key, "erin")
     assert "shop/key" not in list_deletions(cluster)
     assert (cluster.discard(name), cluster.list_entries()) == (0, [])
+
+
+def test_restore_reads_the_copies_and_the_marks_once(cluster, monkeypatch):
+    create(cluster, "key")
+    delete_namespace(cluster)
+    paths = []
+    send = cluster.send_raw_request
+    monkeypatch.setattr(
+        cluster, "send_raw_request", lambda *sent: paths.append(sent[1]) or send(*sent)
+    )
+    assert cluster.undo("shop") == 0
+    for part in (f"{STORE}/secrets?", "undo-finished", "countersign-operator", "limit=1&"):
+        assert sum(part in path for path in paths) == 1, part

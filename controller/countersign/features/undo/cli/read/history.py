@@ -198,6 +198,9 @@ class HistoryStore:
         self._metadata: dict[str, JsonObject] = {}
         self._listed: list[HistoryEntry] = []
         self._invalid: set[str] = set()
+        self._undone: dict[str, list[str]] | None = None
+        self._recording: set[str] = set()
+        self._unsealed: set[str] = set()  # the entries whose Secrets are in `_bodies`
 
     def use_history_left_by_helm_rollback(self, own_namespace: str) -> None:
         """Points the store at the history that remains after a rollback to an older chart.
@@ -251,7 +254,12 @@ class HistoryStore:
         ]
 
     def read_undone(self) -> dict[str, list[str]]:
-        """The names of the entries that are undone, each with its fields that were left."""
+        """The names of the entries that are undone, each with its fields that were left.
+
+        It reads them once, so they lack what this run marks.
+        """
+        if self._undone is not None:
+            return self._undone
         undone: dict[str, list[str]] = {}
         finished_markers = list_all_pages(
             self._cluster, f"{self.root}/configmaps", f"{LABEL_FINISHED}=true"
@@ -264,21 +272,25 @@ class HistoryStore:
                 left = list(get_list(marked, name))
                 earlier = undone.setdefault(name, left)
                 undone[name] = [each for each in left if each in earlier]
+        self._undone = undone
         return undone
 
     def has_always_recorded(self, namespace: str = "") -> bool:
         """Whether `recordDeletions: Always` has recorded anything there that the user may read."""
         if not self.namespace or not re.fullmatch(_NAMESPACE_OR_NONE, namespace):
             return False
+        if namespace in self._recording:
+            return True
         selector = f"{LABEL_HISTORY}={ALWAYS}"
         if namespace:
             selector += f",{LABEL_NAMESPACE}={namespace}"
         try:
-            return any(list_all_pages(self._cluster, f"{self.root}/configmaps", selector))
+            if any(list_all_pages(self._cluster, f"{self.root}/configmaps", selector, limit="1")):
+                self._recording.add(namespace)
         except KubectlError as error:
-            if error.is_forbidden:
-                return False
-            raise
+            if not error.is_forbidden:
+                raise
+        return namespace in self._recording
 
     def suggest_matching_filters(self) -> str:
         counted = Counter(
@@ -326,7 +338,8 @@ class HistoryStore:
             entry = parse_history_entry(document)
             if entry and is_valid_header(entry):
                 found.append(entry)
-                self._bodies[entry.name] = get_string(document, "binaryData", BODY_KEY)
+                if entry.name not in self._unsealed:
+                    self._bodies[entry.name] = get_string(document, "binaryData", BODY_KEY)
                 self._metadata[entry.name] = get_mapping(document, "metadata")
             elif get_string(document, "metadata", "labels", LABEL_HISTORY) in (FORMAT, ALWAYS):
                 self._invalid.add(get_name(document))
@@ -388,6 +401,7 @@ class HistoryStore:
         If a body is unavailable, the entry's `lost` field says why.
         """
         sealed = [each.name for each in history_entries if each.sealed]
+        sealed = [name for name in sealed if name not in self._unsealed]
         why = DISCARDED
         try:
             for start in range(0, len(sealed), _MAX_NAMES_PER_SELECTOR):
@@ -397,6 +411,7 @@ class HistoryStore:
                     f"{HEADER_KEY} in ({','.join(sealed[start : start + _MAX_NAMES_PER_SELECTOR])})",
                 ):
                     self._bodies[get_name(each)] = get_string(each, "data", BODY_KEY)
+                    self._unsealed.add(get_name(each))
         except KubectlError as error:
             if not error.is_forbidden:
                 raise

@@ -5,7 +5,7 @@ create its objects with a person's permissions.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
@@ -38,14 +38,7 @@ def list_deletion_records(
 
     It skips a malformed record, and names it if there is a `terminal`.
     """
-    # This binding names Countersign's namespace. Agents cannot change the binding, but they could
-    # create a namespace with any name.
-    binding = get_object_or_empty(
-        cluster, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/countersign-operator"
-    )
-    if not binding:
-        raise CountersignError(NOT_INSTALLED)
-    own_namespace = get_string(get_list(binding, "subjects")[0], "namespace")
+    own_namespace = _find_own_namespace(cluster)
     path = f"/api/v1/namespaces/{own_namespace}/configmaps"
     records = []
     for config_map in list_all_pages(cluster, path, f"{LABEL_KEPT}=true"):
@@ -57,6 +50,17 @@ def list_deletion_records(
                 warning = f"Warning: skipped the malformed retention record {name}: {error}. Its volumes stay retained until you repair that ConfigMap."
                 terminal.print_line(style_yellow(warning))
     return sorted(records, key=lambda record: record.approved, reverse=True)
+
+
+@cache
+def _find_own_namespace(cluster: KubectlClient) -> str:
+    """Agents cannot change this binding, but they could create a namespace with any name."""
+    binding = get_object_or_empty(
+        cluster, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/countersign-operator"
+    )
+    if not binding:
+        raise CountersignError(NOT_INSTALLED)
+    return get_string(get_list(binding, "subjects")[0], "namespace")
 
 
 def read_volumes_of(
