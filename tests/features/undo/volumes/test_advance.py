@@ -337,6 +337,15 @@ def test_turning_it_on_again_removes_the_deadline(story, operator, volume):
     assert get_retention_state(story.world, volume) == RETAINED
 
 
+def test_release_starts_a_new_period_even_if_the_old_one_ended_unseen(story, operator, volume):
+    story.world.delete("protectedenvironments", "prod")
+    settle(operator)
+    story.wait(8 * DAY)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
 def test_stale_cache_does_not_free_a_volume_that_was_just_released(story, operator, volume):
     story.world.delete("protectedenvironments", "prod")
     settle(operator)

@@ -78,12 +78,13 @@ class History:
             self.delete_pvc_as_person: 2,
             self.switch_always: self.random.choice([0, 1]),
             self.begin_undo: 3,
-            self.finish_undo: 3,
+            self.create_restored_pvc: 3,
             self.give_volume_away: 1,
             self.discard: 0.5,
             self.damage_record: 0.5,
             self.restart_operator: 1,
             self.wait: 5,
+            self.act_unseen: 2,
         }
         if weights[self.switch_always]:
             self.switch_always()
@@ -265,19 +266,31 @@ class History:
             )
             self.annotate(name, undo=uid)
 
-    def finish_undo(self):
+    def create_restored_pvc(self, *, is_seen=True):
         for name in self.draw(self.list_volumes("Available")):
             claim = self.get_volume(name)["spec"]["claimRef"]["name"]
             pvc = self.world.create(CLAIMS, claim, namespace="payments", spec={"volumeName": name})
             set_volume_phase(self.world, name, "Bound", uid=pvc["metadata"]["uid"])
             self.disks[name].was_deleted_as_own_work = False
-            self.run_operator()
-            # If the undo has ended meanwhile, the operator takes the new PVC for another one.
+            if is_seen:
+                self.run_operator()
+            # An operator that does not see the new PVC during the undo takes it for another one.
             annotations = self.get_volume(name)["metadata"].get("annotations", {})
             self.disks[name].may_stay |= pvc["metadata"]["uid"] not in str(annotations)
 
+    def act_unseen(self):
+        """People act while the operator is down, or while its cache lags."""
+        self.wait()
+        self.wait()
+        if self.random.random() < 0.5:
+            self.give_volume_away()
+        else:
+            self.create_restored_pvc(is_seen=False)
+        self.run_volume_controller()
+        self.run_operator(is_cache_stale=self.random.random() < 0.5)
+
     def give_volume_away(self):
-        """Reserves a volume for a PVC with another name. `finish_undo` may create that PVC."""
+        """Reserves a volume for a PVC with another name. A later step may create that PVC."""
         for name in self.draw(self.list_volumes("Released", "Available")):
             reference = {"namespace": "payments", "name": f"other-{len(self.steps)}"}
             volume = self.world.get(VOLUMES, name)

@@ -168,6 +168,33 @@ def test_volumes_of_agent_created_pvcs_are_retained(story, operator, what):
     )
 
 
+def test_own_work_outlasts_a_shorter_approval_that_retained_its_volume_first(story, operator):
+    story.update_spec("protectedenvironments", "default", ownWork="24h", keepDeleted="1h")
+    request_and_approve_deletion(story)
+    volume = create_bound_pvc(story.world, **OWN_WORK_METADATA)
+    reconcile_with_retention(operator)
+    story.world.delete(CLAIMS, "ledger", namespace="payments")
+    set_volume_phase(story.world, volume, "Released")
+    reconcile_with_retention(operator, after=DAY)
+    assert get_retention_state(story.world, volume) == ("Retain", True)
+    reconcile_with_retention(operator, after=HOUR)
+    assert get_retention_state(story.world, volume) == ("Delete", False)
+
+
+def test_disk_is_released_after_a_second_undo_whose_namespace_was_deleted(story, operator):
+    world = story.world
+    volume = create_bound_pvc(world)
+    request = delete_namespace_with_approval(story, operator, volume, create_bound_pvc(world, "b"))
+    restore_volume(story, operator, request, volume)
+    world.delete(CLAIMS, "ledger", namespace="payments")
+    set_volume_phase(world, volume, "Released")
+    reconcile_with_retention(operator)
+    world.delete("namespaces", "payments")
+    reconcile_with_retention(operator)
+    reconcile_with_retention(operator, after=9 * DAY)
+    assert get_retention_state(world, volume) == ("Delete", False)
+
+
 @pytest.mark.parametrize(("marks", "keep"), [({}, "7d"), (OWN_WORK_METADATA, "0s")])
 def test_volume_is_not_retained_if_no_agent_created_its_pvc_or_the_retention_period_is_zero(
     story, operator, marks, keep
