@@ -203,6 +203,13 @@ def test_deleting_a_database_requires_approval_and_lists_its_pvcs(cluster):
             "claim pg-1: deleted with it",
             "claim pg-2: deleted with it",
         ]
+        status = cluster.wait_for_status(
+            cluster.delete_namespace("kiro", home).held(),
+            lambda status: "impact" in status and "objectNames" in status.get("review", {}),
+            "the namespace's review",
+        )
+        assert status["impact"][f"clusters.{group}"] == 1
+        assert status["review"]["objectNames"][f"clusters.{group}"] == ["pg"]
         cluster.approve(request)
         cluster.delete("kiro", f"{databases}/pg").passed()
         cluster.api.wait_gone(f"{claims}/pg-1")
