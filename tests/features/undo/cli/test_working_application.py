@@ -54,7 +54,8 @@ def retain(shop, name="db-1", prefix=RELEASED_PREFIX, ago=timedelta(), stored=No
     packed = gzip.compress(json.dumps([build_claim(name, f"old-{name}", **metadata)]).encode())
     marks = {"labels": {MARK: "true"}, "annotations": {MARK: prefix + name}}
     config_map = build("ConfigMap", prefix + name, HOME, metadata=marks)
-    config_map["data"] = {"record": json.dumps(record | (stored or {}))}
+    fields = {key: value for key, value in (record | (stored or {})).items() if value is not None}
+    config_map["data"] = {"record": json.dumps(fields)}
     shop.put(config_map | {"binaryData": {"objects.json.gz": base64.b64encode(packed).decode()}})
     volume = build("PersistentVolume", f"old-{name}", "", metadata=marks)
     volume["spec"] = {"claimRef": {"namespace": "shop", "name": name, "uid": name}}
