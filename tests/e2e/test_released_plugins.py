@@ -20,7 +20,7 @@ from tests.support.authenticator import SoftwareAuthenticator
 
 pytestmark = pytest.mark.local_only(reason="changes the settings of a control plane of its own")
 EARLIER = ("588f86bd", "b34ebe07", "b96e007e", "b1e2c373", "2fe7840f")
-FIRST, SECOND, THIRD, FOURTH = EARLIER[:4]
+FIRST, SECOND, THIRD, FOURTH, FIFTH = EARLIER[:5]
 
 
 def since(release):
@@ -120,7 +120,13 @@ with retained_records.explain_permission_errors(Kubectl([]), "undo"):
 
 @pytest.fixture
 def dialect(release):
-    return OLD_DIALECT if release in (FIRST, SECOND, THIRD) else NEW_DIALECT
+    if release in (FIRST, SECOND, THIRD):
+        return OLD_DIALECT
+    if release in (FOURTH, FIFTH):
+        return NEW_DIALECT
+    # 772cfd4c moved the function into another module.
+    script = NEW_DIALECT.write_as_an_agent.replace("retained_records", "dialog")
+    return NEW_DIALECT._replace(write_as_an_agent=script)
 
 
 @pytest.fixture(scope="module")
