@@ -63,6 +63,7 @@ LONGEST = (
     "test_commands",
     "test_gitops",
     "test_promise",
+    "test_undo_applications",
     "test_undo_model",
     "test_undo",
     "test_always_retained",
