@@ -1,6 +1,7 @@
 """A real PostgreSQL has its rows again after each way of deleting and restoring it.
 
-The rows are counted as an application would: over TCP, with the password of the Secret.
+The rows are counted as an application would: over TCP, with the password of the Secret. Only
+`undo --wait` and `helm install --wait` wait for the database, so a query is tried once.
 """
 
 import json
@@ -10,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from tests.controlplane import docker, waiting
+from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import unique_name
 from tests.demo.person import ShellUser
-from tests.e2e._recording import wait_until_recording
+from tests.e2e._recording import find_webhook_entry, wait_until_recording
 
 pytestmark = pytest.mark.kind_only(reason="runs PostgreSQL in a pod")
 NIGHTLY = pytest.mark.nightly(reason="starts PostgreSQL at least twice")
@@ -20,6 +22,7 @@ NIGHTLY = pytest.mark.nightly(reason="starts PostgreSQL at least twice")
 CHART = Path(__file__).parent / "charts" / "postgres"
 ROWS = 1000
 PATIENCE = 180
+RETAINED = f"{OURS}/kept"
 
 
 class Database:
@@ -51,10 +54,12 @@ class Database:
     def undo(self, arguments):
         """Returns the exit status. If `undo` says to delete a pod, Alice does so while it waits."""
         follow_advice = r"tee /dev/stderr | sed -un 's/.*\(kubectl .* delete pod \)/\1/p' | sh"
-        return self.attempt(f"kubectl countersign undo {arguments} --yes | {follow_advice}").code
+        undo = f"kubectl countersign undo {arguments} --wait={PATIENCE}s --yes"
+        return self.attempt(f"{undo} | {follow_advice}").code
 
     def install(self, user="alice"):
-        self.run(f"helm install db {CHART} -n {self.namespace} --set image={self._image}", user)
+        flags = f"--set image={self._image} --wait --timeout={PATIENCE}s"
+        self.run(f"helm install db {CHART} -n {self.namespace} {flags}", user)
 
     def run_with_approval(self, command):
         """The agent is denied, Bob approves each request, and the agent runs the command again."""
@@ -87,13 +92,6 @@ class Database:
     def query(self, sql, host="127.0.0.1"):
         """The pod's shell expands variables in `sql`."""
         in_pod = f"kubectl -n {self.namespace} exec deployment/db --"
-        waiting.until(
-            lambda: self.attempt(f"{in_pod} pg_isready").code == 0,
-            "PostgreSQL was to accept connections",
-            timeout=PATIENCE,
-            pause=1,
-            explain=lambda: self.kubectl("get pods,pvc,events"),
-        )
         psql = f'psql --host={host} --tuples-only --quiet --command "{sql}"'
         return self.run(f"{in_pod} sh -c {shlex.quote(psql)}")
 
@@ -141,6 +139,56 @@ def always_retained(database):
     database.cluster.remove_environment(name)
 
 
+@pytest.fixture
+def with_readme_values(cluster, empty):
+    """The namespace, while Countersign has the README's two Helm values."""
+    name = empty.namespace
+    before = read_volume_settings(cluster)
+    try:
+        cluster.reconfigure(default={"recordDeletions": "Always", "retainVolumes": "Always"})
+        wait_until_recording(cluster, name)
+        yield empty
+    finally:
+        cluster.reset_values()
+    waiting.until(lambda: find_webhook_entry(cluster) is None, "the recording was to end")
+    # Otherwise every bound volume of the cluster would stay retained for seven days.
+    for volume, (_, is_retained) in read_volume_settings(cluster).items():
+        policy, was_retained = before.get(volume, ("Delete", False))
+        if is_retained and not was_retained:
+            metadata = {"labels": {RETAINED: None}, "annotations": {RETAINED: None}}
+            url = path("persistentvolumes", volume)
+            cluster.api.patch(url, {"metadata": metadata})
+            cluster.api.patch(url, {"spec": {"persistentVolumeReclaimPolicy": policy}})
+    empty.run(f"kubectl countersign discard {name} --yes")
+    empty.run(f"kubectl delete namespace {name}")
+    waiting.until(
+        lambda: read_volume_settings(cluster).items() <= before.items(),
+        "the cluster's volumes were to be as before",
+        timeout=PATIENCE,
+    )
+
+
+def read_volume_settings(cluster):
+    """For each volume, its reclaim policy, and whether Countersign retains it."""
+    settings = {}
+    for volume in cluster.api.list(path("persistentvolumes")):
+        metadata = volume["metadata"]
+        is_retained = RETAINED in metadata.get("labels", {})
+        settings[metadata["name"]] = (volume["spec"]["persistentVolumeReclaimPolicy"], is_retained)
+    return settings
+
+
+@pytest.mark.main_job
+def test_one_undo_gives_the_rows_back_after_a_person_has_deleted_the_namespace(with_readme_values):
+    database = with_readme_values
+    database.install()
+    database.write_rows(ROWS)
+    database.wait_until_retained()
+    database.run(f"kubectl delete namespace {database.namespace}")
+    database.run(f"kubectl countersign undo {database.namespace} --wait --yes")
+    assert database.count_rows() == ROWS
+
+
 @NIGHTLY
 def test_rows_are_lost_if_nothing_retains_the_disk(database):
     """The control: the other tests do not pass merely because this cluster deletes no disk."""
@@ -186,9 +234,8 @@ def test_rows_return_after_an_agent_has_uninstalled_its_own_work(empty):
     assert database.count_rows() == ROWS
 
 
-@pytest.mark.parametrize(
-    "deletion", ["helm uninstall db -n", pytest.param("kubectl delete namespace", marks=NIGHTLY)]
-)
+@NIGHTLY
+@pytest.mark.parametrize("deletion", ["helm uninstall db -n", "kubectl delete namespace"])
 def test_chart_installs_again_on_a_disk_that_is_always_retained(always_retained, deletion):
     database = always_retained
     database.run(f"{deletion} {database.namespace}")
@@ -225,6 +272,8 @@ def test_rows_replace_a_newer_database_from_a_disk_that_is_always_retained(alway
     database.run(f"helm uninstall db -n {database.namespace}")
     database.wait_until_restorable()
     replace_newer_database(database)
+    # `undo` has replaced only the PVC, so it had no workload to wait for.
+    database.kubectl(f"rollout status deployment/db --timeout={PATIENCE}s")
     database.set_password_from_secret()
     assert database.count_rows() == ROWS
 

@@ -53,4 +53,5 @@ spec:
             echo 'host all all all scram-sha-256' >> $PGDATA/pg_hba.conf
           fi
           exec $as_postgres postgres -h '*' -c jit=off
-        readinessProbe: {tcpSocket: {port: 5432}, periodSeconds: 1}
+        # The port is already open while PostgreSQL recovers, and rejects connections.
+        readinessProbe: {exec: {command: [pg_isready, --host=127.0.0.1]}, periodSeconds: 1, timeoutSeconds: 10}
