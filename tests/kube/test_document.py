@@ -77,3 +77,12 @@ def test_one_deeply_nested_object_does_not_make_a_list_unreadable():
     assert (first["name"], first["after"].text, second) == ("a", "1.50", {"name": "b"})
     with pytest.raises(ValueError, match="delimiter"):
         document.parse_api_json(raw[:40_000])
+
+
+def test_copy_shares_no_container_and_keeps_the_spelling_of_numbers():
+    text = '{"items":[{"ratio":1.50}]}'
+    original = document.parse_json(text)
+    copied = document.copy_json(original)
+    assert document.render_canonical_json(copied) == text
+    copied["items"][0].clear()
+    assert document.render_canonical_json(original) == text

@@ -98,6 +98,15 @@ def render_canonical_json(value: Any) -> str:
     return json.dumps(value)
 
 
+def copy_json(value: Any) -> Any:
+    """A deep copy of parsed JSON, at a fraction of the cost of `copy.deepcopy`."""
+    if isinstance(value, dict):
+        return {key: copy_json(each) for key, each in value.items()}
+    if isinstance(value, list):
+        return [copy_json(each) for each in value]
+    return value
+
+
 def get_mapping(tree: Any, *path: str) -> JsonObject:
     """The JSON object at a path, or an empty one if the value is absent or has another type."""
     for step in path:

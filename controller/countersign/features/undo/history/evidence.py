@@ -6,7 +6,6 @@ states show which.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from copy import deepcopy
 from itertools import groupby
 from typing import Final, NamedTuple
 
@@ -20,7 +19,15 @@ from countersign.features.undo.history.fields import (
     with_new_value_from,
     write_old_value,
 )
-from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    copy_json,
+    get_list,
+    get_mapping,
+    get_string,
+    get_uid,
+)
 
 DISCARDED: Final = "its old contents were discarded"
 """`lost` of an entry whose body is missing. Scripts compare these words."""
@@ -138,7 +145,7 @@ def _select_persisted_updates(
 
     This walks back from the object's last state, one resourceVersion at a time.
     """
-    state: Json = deepcopy(dict(last_object_state))
+    state: Json = copy_json(dict(last_object_state))
     following, generation = (
         compute_digest(select_client_written_fields(last_object_state)),
         get_mapping(last_object_state, "metadata").get("generation"),

@@ -9,7 +9,6 @@ volume twice. Nothing then tells which item the path means, so the field is not 
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from copy import deepcopy
 from enum import Enum, auto
 from typing import Any, Final
 
@@ -17,6 +16,7 @@ from countersign.api.names import GROUP, LABEL_ACCOUNTS
 from countersign.kube.document import (
     Json,
     JsonObject,
+    copy_json,
     get_list,
     get_mapping,
     get_string,
@@ -260,7 +260,7 @@ def rewind_old_value(field: JsonObject, earlier: JsonObject) -> JsonObject:
     if len(earlier_path) <= len(path):
         old = _get_at_path(earlier.get("old", _ABSENT), path[len(earlier_path) :])
     else:
-        holder = {"old": deepcopy(field["old"])} if "old" in field else {}
+        holder = {"old": copy_json(field["old"])} if "old" in field else {}
         write_old_value(holder, {**earlier, "path": ["old", *earlier_path[len(path) :]]})
         old = holder.get("old", _ABSENT)
     if old is _ABSENT:
@@ -331,7 +331,7 @@ def write_old_value(document: Json, field: JsonObject) -> bool:
 
 def _write_old_member(members: Json, key: str, field: JsonObject) -> None:
     if "old" in field:
-        members[key] = deepcopy(field["old"])
+        members[key] = copy_json(field["old"])
     else:
         members.pop(key, None)
 
@@ -339,7 +339,7 @@ def _write_old_member(members: Json, key: str, field: JsonObject) -> None:
 def _write_old_item(items: list[Any], step: JsonObject, field: JsonObject) -> None:
     items[:] = [each for each in items if get_string(each, "name") != step["name"]]
     if "old" in field:
-        items.insert(step["at"], deepcopy(field["old"]))
+        items.insert(step["at"], copy_json(field["old"]))
 
 
 def _is_parent_omitted_when_empty(field: JsonObject) -> bool:

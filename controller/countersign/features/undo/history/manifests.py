@@ -1,6 +1,5 @@
 """Turns an object as it was stored into one that can be created again."""
 
-from copy import deepcopy
 from datetime import datetime
 from typing import Final
 
@@ -12,6 +11,7 @@ from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custo
 from countersign.kube.document import (
     Json,
     JsonObject,
+    copy_json,
     get_list,
     get_mapping,
     get_string,
@@ -44,7 +44,7 @@ def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
 
     Only custom resources keep their status.
     """
-    made = deepcopy(
+    made: Json = copy_json(
         {
             key: value
             for key, value in document.items()

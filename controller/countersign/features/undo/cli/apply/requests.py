@@ -1,14 +1,13 @@
 """The requests that write a step's object. The functions raise KubectlError."""
 
 from collections.abc import Callable
-from copy import deepcopy
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.apply.services import give_up_taken_value
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.history.entry import UNDO_FIELD_MANAGER, ObjectLocation
-from countersign.kube.document import Json, JsonObject, get_mapping, get_string
+from countersign.kube.document import Json, JsonObject, copy_json, get_mapping, get_string
 
 MAX_ATTEMPTS: Final = 8
 """How often a write is repeated after a conflict."""
@@ -50,7 +49,7 @@ def edit_object(
     """Controllers write concurrently, so after a conflict this edits their version."""
     attempts = MAX_ATTEMPTS
     while True:
-        document = deepcopy(dict(live))
+        document: Json = copy_json(dict(live))
         edit(document)
         if document == live:
             return live

@@ -2,11 +2,10 @@
 
 import re
 from collections.abc import Iterator
-from copy import deepcopy
 from typing import Final
 
 from countersign.cli.status import Status
-from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
+from countersign.kube.document import Json, JsonObject, copy_json, get_list, get_mapping, get_string
 
 _ADDRESS_FIELDS: Final = ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")
 _HEALTH_PORT: Final = "healthCheckNodePort"
@@ -39,7 +38,7 @@ def give_up_taken_value(service: JsonObject, status: Status) -> Json | None:
 
     Returns None if the request has failed for another reason.
     """
-    changed = deepcopy(dict(service))
+    changed: Json = copy_json(dict(service))
     spec = changed.get("spec", {})
     # The API server reports this one as an internal error, without a field.
     if "failed to allocate requested HealthCheck NodePort" in status.message:

@@ -8,7 +8,6 @@ import base64
 import re
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from copy import deepcopy
 from datetime import datetime
 from typing import Final
 
@@ -25,6 +24,7 @@ from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
 from countersign.kube.document import (
     JsonObject,
+    copy_json,
     get_list,
     get_mapping,
     get_name,
@@ -95,7 +95,7 @@ def rewind_uninstalled_records(changes: Sequence[RecordedChange]) -> list[Record
 
 def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
     place = deletion.entry.place
-    record = deepcopy(deletion.body["object"])
+    record = copy_json(deletion.body["object"])
     release = unpack_release(place, record)
     if not release:
         return deletion

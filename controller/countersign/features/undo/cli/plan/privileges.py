@@ -6,7 +6,6 @@ names.
 """
 
 from collections.abc import Collection, Sequence
-from copy import deepcopy
 from typing import Final
 
 from countersign.agent_rules.pods import CUSTOM_ACCOUNT, POD
@@ -27,7 +26,7 @@ from countersign.features.undo.history.inventory import (
 )
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
-from countersign.kube.document import get_list
+from countersign.kube.document import copy_json, get_list
 from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
 )
@@ -97,7 +96,7 @@ def _adds_grant(step: UndoStep) -> bool:
 def _build_admission_request(step: UndoStep) -> Request:
     place, is_new = step.place, step.action is UndoAction.RESTORE
     new, old = (
-        deepcopy(each) if step.action is UndoAction.REVERT else build_restore_manifest(place, each)
+        copy_json(each) if step.action is UndoAction.REVERT else build_restore_manifest(place, each)
         for each in (step.wanted, step.live)
     )
     request = Request(

@@ -1,6 +1,5 @@
 """Reverts the changes of one object name in memory, the latest first."""
 
-from copy import deepcopy
 from typing import Final
 
 from countersign.features.undo.history.entry import CREATE, UPDATE
@@ -16,7 +15,15 @@ from countersign.features.undo.history.fields import (
     split_list_change_into_items,
     strip_metadata_and_status,
 )
-from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string, get_uid
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    copy_json,
+    get_list,
+    get_mapping,
+    get_string,
+    get_uid,
+)
 
 _BOOKKEEPING: Final = (
     LAST_APPLIED_ANNOTATION,
@@ -48,7 +55,7 @@ class Version:
     """One object, from its creation to its deletion. `document` is empty if there is none."""
 
     def __init__(self, document: JsonObject, lost: str = "") -> None:
-        self.document: Json = deepcopy(dict(document))
+        self.document: Json = copy_json(dict(document))
         self.lost = lost
         # The fields that could not be reverted, by name, each with its value before all changes.
         self._failed: dict[str, JsonObject] = {}
