@@ -5,6 +5,7 @@ between a test and the server's response.
 import json
 import re
 import ssl
+import time
 import urllib.parse
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -44,6 +45,7 @@ _PATCHES = {
     "strategic": "application/strategic-merge-patch+json",
 }
 _APPLY = "application/apply-patch+yaml"
+_CACHE_ATTEMPTS = 20
 _CONFLICTS = 10
 
 
@@ -197,13 +199,18 @@ class Api:
     ) -> ApiResponse:
         """Sends any request, and returns error responses instead of raising.
 
-        A bytes body is sent unchanged, and anything else as JSON.
+        A bytes body is sent unchanged, and anything else as JSON. The request is repeated while the
+        API server fills its cache, as it does at the first list of a new CRD.
         """
         sent = {"Content-Type": content_type or "application/json"} if body is not None else {}
         content = body if body is None or isinstance(body, bytes) else json.dumps(body)
-        response = self._client.request(
-            method, url, content=content, params=params, headers=sent | (headers or {})
-        )
+        for _ in range(_CACHE_ATTEMPTS):
+            response = self._client.request(
+                method, url, content=content, params=params, headers=sent | (headers or {})
+            )
+            if response.is_success or "storage is (re)initializing" not in response.text:
+                break
+            time.sleep(0.5)
         return ApiResponse(
             response.status_code,
             _decode_body(response),
