@@ -2,6 +2,7 @@
 
 import os
 import pty
+import re
 import select
 import signal
 import subprocess
@@ -12,11 +13,12 @@ from dataclasses import dataclass
 
 CTRL_C = "\x03"
 _SIZE = (50, 240)  # lines, columns
+_ERASED = re.compile(r"^.*\r\x1b\[K", re.MULTILINE)  # such as a progress line
 
 
 @dataclass(frozen=True, slots=True)
 class TerminalResult:
-    """The program's terminal output, with stdout and stderr interleaved, and its exit code."""
+    """What stays on the screen, with stdout and stderr interleaved, and the exit code."""
 
     text: str
     code: int
@@ -77,4 +79,5 @@ def run_in_terminal(command, answers, *, folder, env, timeout=60):
                 answer = left.pop(0)[1]
                 os.write(ours, answer.encode() + (b"" if answer == CTRL_C else b"\n"))
     os.close(ours)
-    return TerminalResult(shown.decode(errors="replace").replace("\r\n", "\n"), process.returncode)
+    text = shown.decode(errors="replace").replace("\r\n", "\n")
+    return TerminalResult(_ERASED.sub("", text), process.returncode)
