@@ -19,6 +19,7 @@ def deny_writes(cluster, resource):
     return _enforce(cluster, rule, {"expression": "false"})
 
 
+@contextmanager
 def deny_images(cluster, namespace, image):
     """Denies the Deployments with this image in this namespace."""
     rule = {
@@ -28,7 +29,10 @@ def deny_images(cluster, namespace, image):
         "resources": ["deployments"],
     }
     expression = f"request.namespace != '{namespace}' || object.spec.template.spec.containers[0].image != '{image}'"
-    return _enforce(cluster, rule, {"expression": expression, "message": "It is withdrawn."})
+    with _enforce(cluster, rule, {"expression": expression, "message": "It is withdrawn."}):
+        yield
+    # The API server enforces a deleted policy for up to a second.
+    wait_for_admission_reload(cluster.api)
 
 
 @contextmanager
