@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history import is_name_of_object
 from countersign.features.undo.history.bodies import build_history_entry_body
@@ -53,7 +53,7 @@ def test_undo_keeps_an_agents_older_value_that_a_human_restored():
     found = plan_undo_step(build_object(5, a=2), *attempts)
     assert (found.action, *found.obstacles) == (
         UndoAction.STAYS,
-        Cause.CHANGED_SINCE.of(["spec.a"]),
+        StepCause.CHANGED_SINCE.of(["spec.a"]),
     )
 
 
@@ -61,7 +61,7 @@ def test_undo_ignores_a_recorded_delete_request_if_the_object_was_not_deleted():
     found = plan_undo_step({}, (build_object(1, a=1), None), (build_object(2, a=2), {"a": 3}))
     assert (found.action, *found.obstacles) == (
         UndoAction.STAYS,
-        Cause.NOT_FOUND.of(),
+        StepCause.NOT_FOUND.of(),
     )
 
 

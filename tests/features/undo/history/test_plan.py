@@ -11,8 +11,8 @@ from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.changes import UNDO_VALUES, show_changes
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
+from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
-from countersign.features.undo.cli.plan.reasons import Cause, describe_reasons
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history import HistoryFilter, add_history_filter_flags
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
@@ -39,7 +39,7 @@ def test_undo_reports_and_skips_fields_changed_by_others_since(kept):
         {"a": "1", "b": "people's", "c": "people's"},
     )
     assert (
-        describe_reasons([*step.notes, *step.obstacles])
+        describe_notes([*step.notes, *step.obstacles])
         == "data.a; these fields do not have the values that the selected changes gave them, so they are not reverted: data.b. Check their current values yourself"
     )
     assert "partly" in render_changes(kept)
@@ -277,7 +277,7 @@ def test_undo_skips_changes_that_would_make_a_controller_delete_data(resource, o
         based_on="1",
     )
     step = plan_undo_step([RecordedChange(entry, {"fields": diff_fields(old, new)})], new)
-    assert (step.action, step.causes) == (UndoAction.CANNOT, {Cause.MAY_DELETE_DATA})
+    assert (step.action, step.causes) == (UndoAction.CANNOT, {StepCause.MAY_DELETE_DATA})
 
 
 def test_deleted_earlier_object_does_not_hide_changes_to_a_new_object_with_the_same_name(kept):

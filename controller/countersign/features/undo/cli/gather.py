@@ -8,18 +8,18 @@ from functools import partial
 from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.disk_choice import choose_disk
+from countersign.features.undo.cli.read.cascades import read_cascades, select_executed_entries
 from countersign.features.undo.cli.read.history import HistoryFilter
-from countersign.features.undo.cli.read.recorded import read_cascades, select_executed_entries
-from countersign.features.undo.cli.select.changes import add_contents_of_records
-from countersign.features.undo.cli.select.evictions import find_evicted_users
-from countersign.features.undo.cli.select.names import select
-from countersign.features.undo.cli.select.recorded import (
+from countersign.features.undo.cli.select.causes import (
     add_cascades,
     add_unrecorded_claims,
     explain_unselected_deletions,
     find_recorded,
 )
-from countersign.features.undo.cli.select.selection import Recorded, Selection, Subject
+from countersign.features.undo.cli.select.changes import add_contents_of_records
+from countersign.features.undo.cli.select.evictions import find_evicted_users
+from countersign.features.undo.cli.select.names import select
+from countersign.features.undo.cli.select.selection import Recorded, Selection, SelectionKind
 from countersign.features.undo.cli.waiting import (
     wait_for_entries,
     wait_for_record,
@@ -68,7 +68,7 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
         try:
             wait_for_record(context, record)
         except CountersignError as error:
-            if selection.subject is not Subject.CHANGES:
+            if selection.subject is not SelectionKind.CHANGES:
                 raise
             for entry in entries:
                 if record.target_uid in (entry.uid, entry.namespace_uid):

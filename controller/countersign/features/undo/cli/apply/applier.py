@@ -12,15 +12,15 @@ from contextlib import suppress
 from typing import Final
 
 from countersign.cli.interrupts import EXIT_INTERRUPTED, on_interrupt
-from countersign.features.undo.cli.apply.claims import delete_newer_claims, restore_claims
+from countersign.features.undo.cli.apply.binding import delete_newer_claims, restore_claims
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.order import Stage, find_missing_prerequisite, find_stage
 from countersign.features.undo.cli.apply.records import request_volumes, revoke_approvals
 from countersign.features.undo.cli.apply.writer import Writer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
-from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.cli.read.live import is_deleted, read_live_objects
@@ -123,7 +123,7 @@ def _create_namespaces(
     found = {**found, **read_live_objects(context.cluster, missing)}
     for step in writer.drop_failed(creations):
         if is_deleted(found[step.place]):
-            writer.fail(step, Cause.DELETED_AGAIN.of())
+            writer.fail(step, StepCause.DELETED_AGAIN.of())
     usable = (each for each in found.values() if each and not is_terminating(each))
     uids = {get_name(each): get_uid(each) for each in usable}
     if any(name not in uids for each in plan.records for name in each.namespaces):
@@ -133,7 +133,7 @@ def _create_namespaces(
     for step in steps:
         is_homeless = step.place.namespace and step.place.namespace not in uids
         if is_homeless and step.action is UndoAction.RESTORE:
-            writer.fail(step, Cause.NO_NAMESPACE.of())
+            writer.fail(step, StepCause.NO_NAMESPACE.of())
     return uids
 
 

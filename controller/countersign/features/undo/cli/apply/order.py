@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Final
 
-from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.history.kinds import DEFINITIONS, is_custom_resource_group
@@ -31,7 +31,7 @@ class Stage(Enum):
     POD_RESTRICTIONS = auto()
     CUSTOM_RESOURCES = auto()
     WORKLOADS = auto()
-    HELM_RECORDS = auto()
+    HELM_REVISIONS = auto()
     """They are deleted last, so that an interrupted undo still knows that it concerns Helm."""
 
 
@@ -41,7 +41,7 @@ def find_stage(step: UndoStep) -> Stage:
     is_deletion = step.action is UndoAction.DELETE
     is_token = get_string(step.wanted, "type").endswith("-token")
     rules = [
-        (Stage.HELM_RECORDS, is_deletion and step.revision),
+        (Stage.HELM_REVISIONS, is_deletion and step.revision),
         (Stage.DELETIONS_AND_DEFINITIONS, is_deletion or kind == DEFINITIONS),
         (Stage.NAMESPACES, kind == "namespaces" and step.action is UndoAction.RESTORE),
         (Stage.CLAIMS, step.is_claim),
@@ -54,7 +54,7 @@ def find_stage(step: UndoStep) -> Stage:
     return next((stage for stage, applies in rules if applies), Stage.CONFIGURATION)
 
 
-def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Reason | None:
+def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> StepNote | None:
     """Why the step's object must not be created, after these steps have failed."""
     starts_pods = find_stage(step) in (Stage.CUSTOM_RESOURCES, Stage.WORKLOADS)
     if step.action is not UndoAction.RESTORE or not starts_pods:
@@ -62,9 +62,9 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Rea
     deleted = [each for each in failed if each.recreates]
     claims = [each.place for each in deleted if each.is_claim]
     if needed := [each.namespaced_name for each in claims if may_use_claim(step.wanted, each)]:
-        return Cause.NO_DATA.of(sorted(needed))
+        return StepCause.NO_DATA.of(sorted(needed))
     for other in deleted:
         is_beside = other.place.namespace == step.place.namespace
         if is_beside and not other.live and find_stage(other) is Stage.POD_RESTRICTIONS:
-            return Cause.UNRESTRICTED.of(other.place.display_name)
+            return StepCause.UNRESTRICTED.of(other.place.display_name)
     return None

@@ -14,9 +14,9 @@ from countersign.features.undo.cli.apply.owners import Owners
 from countersign.features.undo.cli.apply.quotas import fits_quota_without
 from countersign.features.undo.cli.apply.requests import MAX_ATTEMPTS, delete_object, write_object
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.claims import explain_danger_to_claims
-from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.volumes import explain_danger_to_claims
 from countersign.features.undo.cli.read.dependents import find_owners_of_claims, read_dependents
 from countersign.features.undo.cli.read.live import get_object_or_empty, read_live_objects
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
@@ -26,9 +26,9 @@ from countersign.kube.document import get_uid
 class UnsafeReplacementError(Exception):
     """Nothing was deleted. `reasons` say why none of the objects is replaced."""
 
-    def __init__(self, culprit: UndoStep, reason: Reason) -> None:
+    def __init__(self, culprit: UndoStep, reason: StepNote) -> None:
         super().__init__()
-        self.reasons = (Cause.NOT_REPLACED.of(culprit.place.display_name), reason)
+        self.reasons = (StepCause.NOT_REPLACED.of(culprit.place.display_name), reason)
 
 
 class Replacements:
@@ -94,7 +94,7 @@ class Replacements:
         except KubectlError as error:
             is_accepted = error.status.reason == "AlreadyExists"
             if not (is_accepted or fits_quota_without(error.status, step.live)):
-                raise UnsafeReplacementError(step, Cause.NOT_ACCEPTED.of(str(error))) from None
+                raise UnsafeReplacementError(step, StepCause.NOT_ACCEPTED.of(str(error))) from None
 
     def _list_dependents(self, doomed: Sequence[UndoStep]) -> list[UndoStep]:
         try:
@@ -102,20 +102,20 @@ class Replacements:
         except KubectlError as error:
             if self._accepts_loss:
                 return []
-            why = Cause.DEPENDENTS_UNKNOWN.of(str(error))
+            why = StepCause.DEPENDENTS_UNKNOWN.of(str(error))
             raise UnsafeReplacementError(doomed[0], why) from None
         for step in doomed:
             owned.pop(step.place, None)
         dependents = [doomed[0]._replace(place=place, live=owned[place]) for place in owned]
         if any(step.is_claim for step in dependents):
-            raise UnsafeReplacementError(doomed[0], Cause.OWNS_CLAIMS.of())
+            raise UnsafeReplacementError(doomed[0], StepCause.OWNS_CLAIMS.of())
         return dependents
 
     def _save(self, steps: Sequence[UndoStep]) -> None:
         unsaved = self._journal.record_writes([(step, DELETE, {}) for step in steps])
         for step in steps:
             if step.place in unsaved and not self._accepts_loss:
-                raise UnsafeReplacementError(step, Cause.NOT_SAVED.of(self._journal.fault))
+                raise UnsafeReplacementError(step, StepCause.NOT_SAVED.of(self._journal.fault))
 
     def _may_delete(self, step: UndoStep) -> bool:
         with suppress(KubectlError):

@@ -29,8 +29,8 @@ from countersign.features.undo.cli.apply.requests import (
 from countersign.features.undo.cli.apply.services import describe_other_values, is_load_balancer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
-from countersign.features.undo.cli.plan.reasons import Cause, Reason, describe_reasons
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
 from countersign.features.undo.cli.read.live import (
@@ -84,10 +84,10 @@ class Writer:
         self.replacements = Replacements(context, journal, self._owners)
         self.failed: dict[ObjectLocation, UndoStep] = {}
 
-    def fail(self, step: UndoStep, *reasons: Reason) -> None:
+    def fail(self, step: UndoStep, *reasons: StepNote) -> None:
         self.failed[step.place] = step.skip(*reasons)
-        why = describe_reasons(reasons)
-        if reasons[0].cause is not Cause.ERROR:
+        why = describe_notes(reasons)
+        if reasons[0].cause is not StepCause.ERROR:
             why = f"{why[:1].upper()}{why[1:]}"
         self._terminal.print_line(
             style_red(f"Not restored: {step.place.display_name}."), f" {why}."
@@ -131,7 +131,7 @@ class Writer:
         steps = [each._replace(live={}) if each.place in ending else each for each in steps]
         for step in steps:
             if step.place in stuck:
-                self.fail(step, Cause.STILL_TERMINATING.of())
+                self.fail(step, StepCause.STILL_TERMINATING.of())
         return self.drop_failed(steps)
 
     def list_begun_replacements(self) -> list[UndoStep]:
@@ -184,7 +184,7 @@ class Writer:
         for step in (each for each in steps if each.place in unsaved):
             is_loss = step.action is UndoAction.DELETE or step.place.qualified_resource == "secrets"
             if is_loss and not self._options.accept_loss:
-                self.fail(step, Cause.NOT_SAVED.of(self._journal.fault))
+                self.fail(step, StepCause.NOT_SAVED.of(self._journal.fault))
             else:
                 warning = f"Warning: continuing without saving the current version of {step.place.display_name}, so this step cannot be reversed: {self._journal.fault}."
                 self._terminal.print_line(style_yellow(warning))
@@ -201,14 +201,14 @@ class Writer:
         except UnsafeReplacementError as error:
             self.fail(step, *error.reasons)
         except MALFORMED_DATA_ERRORS:
-            self.fail(step, Cause.MALFORMED.of())
+            self.fail(step, StepCause.MALFORMED.of())
         except KubectlError as error:
             if error.is_conflict and attempts:
                 self._plan_again(step, attempts - 1)
             elif error.is_rbac_denial:
-                self.fail(step, Cause.FORBIDDEN.of(error.answer.splitlines()[-1]))
+                self.fail(step, StepCause.FORBIDDEN.of(error.answer.splitlines()[-1]))
             else:
-                self.fail(step, Cause.ERROR.of(str(error)))
+                self.fail(step, StepCause.ERROR.of(str(error)))
 
     def _note(self, place: ObjectLocation, live: JsonObject) -> None:
         """`live` is what has this name now."""
@@ -221,7 +221,7 @@ class Writer:
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
         except KubectlError as error:
-            self.fail(step, Cause.ERROR.of(str(error)))
+            self.fail(step, StepCause.ERROR.of(str(error)))
             return
         self._note(step.place, live)
         if not step.changes:
@@ -246,7 +246,7 @@ class Writer:
             if not (error.status.invalid_fields and _may_be_recreated(step)):
                 raise
         if not self._options.replace:
-            self.fail(step, Cause.IMMUTABLE_FIELDS.of())
+            self.fail(step, StepCause.IMMUTABLE_FIELDS.of())
             return None
         self.replacements.delete(self.replacements.prepare([step]))
         if not self.wait_for_free_names([step.take(UndoAction.RESTORE)]):
@@ -319,7 +319,7 @@ class Writer:
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
             is_gone = isinstance(error, KubectlError) and error.is_not_found
             if (owners and not get_owner_uids(written)) or is_created_paused(step):
-                self.fail(step, Cause.UNFINISHED.of(str(error)))
+                self.fail(step, StepCause.UNFINISHED.of(str(error)))
             elif not is_gone:  # Reading it back reports that.
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
                 self._terminal.print_line(style_yellow(warning), f" {error}")

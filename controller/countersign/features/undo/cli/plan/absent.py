@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.plan.helm import parse_record_name
+from countersign.features.undo.cli.plan.helm import parse_revision_name
 from countersign.features.undo.cli.plan.needs import (
     Need,
     Relation,
@@ -71,16 +71,16 @@ def _read_current_record(
 
     `first` is where the release's first record would be. Raises KubectlError.
     """
-    release = parse_record_name(first)[0]
+    release = parse_revision_name(first)[0]
     if not (release and first.namespace and is_valid_place(first)):
         return []
     selector = f"owner=helm,name={release.partition('/')[2]},status in (deployed,uninstalled)"
     found = []
     for record in list_all_pages(cluster, first.collection_path, selector):
         place = first._replace(name=get_name(record))
-        if parse_record_name(place)[0] == release:
+        if parse_revision_name(place)[0] == release:
             found.append((place, record))
-    return sorted(found, key=lambda pair: parse_record_name(pair[0]))[-1:]
+    return sorted(found, key=lambda pair: parse_revision_name(pair[0]))[-1:]
 
 
 def check_needs(

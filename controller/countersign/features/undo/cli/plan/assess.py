@@ -5,8 +5,8 @@ from contextlib import suppress
 from enum import StrEnum
 from typing import Final
 
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_recreation, plan_revert
-from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.rewind import Rewind, list_unreverted_fields
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.entry import CREATE, UPDATE
@@ -42,11 +42,11 @@ class UndoState(StrEnum):
 
 
 _STATES: Final = {
-    Cause.CANNOT_SHRINK: UndoState.CANNOT_SHRINK,
-    Cause.IMMUTABLE: UndoState.IMMUTABLE,
-    Cause.MAY_DELETE_DATA: UndoState.MAY_DELETE_DATA,
-    Cause.NAME_TAKEN: UndoState.NEEDS_REPLACE,
-    Cause.WOULD_RUN_AGAIN: UndoState.WOULD_RUN_AGAIN,
+    StepCause.CANNOT_SHRINK: UndoState.CANNOT_SHRINK,
+    StepCause.IMMUTABLE: UndoState.IMMUTABLE,
+    StepCause.MAY_DELETE_DATA: UndoState.MAY_DELETE_DATA,
+    StepCause.NAME_TAKEN: UndoState.NEEDS_REPLACE,
+    StepCause.WOULD_RUN_AGAIN: UndoState.WOULD_RUN_AGAIN,
 }
 
 
@@ -54,9 +54,9 @@ def assess_changes(
     step: UndoStep, changes: Sequence[RecordedChange]
 ) -> list[tuple[RecordedChange, UndoState]]:
     """Return each stored change of a step, and whether it can be undone with the later changes."""
-    if Cause.UNREADABLE in step.causes:
+    if StepCause.UNREADABLE in step.causes:
         return [(each, UndoState.UNREADABLE) for each in changes if each.selected]
-    if step.causes.isdisjoint({Cause.MALFORMED, Cause.READ_FAILED}):
+    if step.causes.isdisjoint({StepCause.MALFORMED, StepCause.READ_FAILED}):
         with suppress(*MALFORMED_DATA_ERRORS):
             rewind = Rewind(step.live)
             stored = reversed(select_changes_persisted_by_api_server(changes, step.live))

@@ -13,14 +13,14 @@ from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.grants import GrantChecker
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
-from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.cli.read.history import LABEL_RUN
 from countersign.features.undo.cli.read.live import read_live_objects
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import CREATE, ObjectLocation
 from countersign.kube.document import JsonObject, get_mapping, get_name, get_string, get_uid
 from countersign.kube.errors import CountersignError
@@ -35,7 +35,9 @@ _MAX_LISTED: Final = 5
 def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
     """Raises CountersignError if the undo cannot go on."""
     if not context.options.yes:
-        question = "Undo these changes?" if selection.subject is Subject.CHANGES else "Restore it?"
+        question = (
+            "Undo these changes?" if selection.subject is SelectionKind.CHANGES else "Restore it?"
+        )
         require_confirmation(context.terminal, question, "--yes")
     return _confirm_namespaces(context, _confirm_privileged_steps(context, plan))
 
@@ -65,7 +67,7 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
     try:
         require_confirmation(context.terminal, question, "--privileged")
     except CountersignError:
-        steps = skip_with_whole_upgrades(plan.steps, found, Cause.PRIVILEGED.of())
+        steps = skip_with_whole_upgrades(plan.steps, found, StepCause.PRIVILEGED.of())
         if not any(each.writes for each in steps):
             raise
         return plan._replace(steps=steps)
@@ -94,10 +96,10 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
         steps = by_namespace[place.name]
         if namespace and get_uid(namespace) not in begun:
             for step in _confirm_recreated_namespace(context, plan, steps, namespace):
-                declined[step.place] = step.skip(Cause.NAMESPACE_RECREATED.of())
+                declined[step.place] = step.skip(StepCause.NAMESPACE_RECREATED.of())
         else:
             for step in _confirm_mixed_namespaces(context, plan, steps, begun):
-                declined[step.place] = step.skip(Cause.OTHER_NAMESPACE.of())
+                declined[step.place] = step.skip(StepCause.OTHER_NAMESPACE.of())
     return plan._replace(steps=[declined.get(step.place, step) for step in plan.steps])
 
 
@@ -174,7 +176,9 @@ def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
 
 def _is_from_other_namespace(step: UndoStep, namespace: JsonObject) -> bool:
     """A PVC counts even if it is not written, since the operator frees its volume for its name."""
-    is_coming = step.writes or step.action is UndoAction.DIFFERS or Cause.CLAIM_TAKEN in step.causes
+    is_coming = (
+        step.writes or step.action is UndoAction.DIFFERS or StepCause.CLAIM_TAKEN in step.causes
+    )
     if not (is_coming and step.changes and step.place.namespace == get_name(namespace)):
         return False
     entry = step.changes[-1].entry

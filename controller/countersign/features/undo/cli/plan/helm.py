@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.entry import (
     CREATE,
@@ -40,7 +40,7 @@ _MAX_RELEASE_BYTES: Final = 64 * 1024 * 1024
 _STORAGE_GROUPS: Final = ("snapshot.storage.k8s.io", "objectstorage.k8s.io")
 
 
-def parse_record_name(place: ObjectLocation) -> tuple[str, int]:
+def parse_revision_name(place: ObjectLocation) -> tuple[str, int]:
     """Return the release, as NAMESPACE/NAME, and the revision of a record at this place.
 
     Return ("", 0) if Helm would store no record there.
@@ -51,7 +51,7 @@ def parse_record_name(place: ObjectLocation) -> tuple[str, int]:
     return f"{place.namespace}/{found[1]}", int(found[2])
 
 
-def is_release_record(place: ObjectLocation, document: JsonObject) -> bool:
+def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
     """Whether the Secret or ConfigMap holds the revision that its name says."""
     release = unpack_release(place, document)
     return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
@@ -72,7 +72,7 @@ def unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
         return {}
 
 
-def rewind_uninstalled_records(changes: Sequence[RecordedChange]) -> list[RecordedChange]:
+def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[RecordedChange]:
     """Reverts the update with which Helm marks a release as `uninstalling` before it deletes it.
 
     `recordDeletions: Always` records no updates, so the old status is inferred: an earlier revision
@@ -81,9 +81,9 @@ def rewind_uninstalled_records(changes: Sequence[RecordedChange]) -> list[Record
     statuses = {
         index: get_string(each.body, "object", "metadata", "labels", "status")
         for index, each in enumerate(changes)
-        if each.entry.always and each.selected and parse_record_name(each.entry.place)[1]
+        if each.entry.always and each.selected and parse_revision_name(each.entry.place)[1]
     }
-    releases = {index: parse_record_name(changes[index].entry.place)[0] for index in statuses}
+    releases = {index: parse_revision_name(changes[index].entry.place)[0] for index in statuses}
     failed = {releases[index] for index, status in statuses.items() if status == "deployed"}
     rewound = list(changes)
     for index, status in statuses.items():
@@ -115,11 +115,11 @@ def identify_release(step: UndoStep) -> UndoStep:
     A record that cannot be read, or is gone without a copy, counts by its name. Such a record can
     make `undo` skip a release, but never delete anything.
     """
-    release, revision = parse_record_name(step.place)
+    release, revision = parse_revision_name(step.place)
     if revision:
         copies = [get_mapping(each.body, "object") for each in step.changes]
         known = next(filter(None, [step.live, *copies]), None)
-        if known is None or is_release_record(step.place, known):
+        if known is None or holds_revision(step.place, known):
             return step._replace(release=release, revision=revision)
     for document in (step.live, step.wanted):
         annotations = get_mapping(document, "metadata", "annotations")
@@ -138,7 +138,7 @@ def find_helm_upgrades(
     """
     for change in record_changes:
         made = change.entry
-        if made.operation != CREATE or parse_record_name(made.place)[1] <= 1:
+        if made.operation != CREATE or parse_revision_name(made.place)[1] <= 1:
             continue
         end = _find_end_of_upgrade(made, record_changes)
         during = {
@@ -158,11 +158,11 @@ def _find_end_of_upgrade(
     update that changes its status. Without such an update, it ends with the last update whose
     contents are unknown, or else just before the release's next record is created.
     """
-    release = parse_record_name(made.place)[0]
+    release = parse_revision_name(made.place)[0]
     updates: list[datetime] = []
     for change in sorted(record_changes, key=lambda each: each.entry.at):
         entry = change.entry
-        if entry.at <= made.at or parse_record_name(entry.place)[0] != release:
+        if entry.at <= made.at or parse_revision_name(entry.place)[0] != release:
             continue
         if entry.operation == CREATE:
             return max(updates, default=entry.at - datetime.resolution)
@@ -179,7 +179,7 @@ def _leaves_pending(field: JsonObject) -> bool:
     return is_status and get_string(field, "old").startswith("pending-")
 
 
-def select_new_records(steps: Iterable[UndoStep]) -> list[UndoStep]:
+def select_new_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
     """The steps for the release records that the selected changes created."""
     return [
         each
@@ -195,14 +195,14 @@ def adjust_steps_for_release(
 
     `live_records` are the objects with the labels of its records, or None if they cannot be read.
     """
-    own = [each for each in select_new_records(steps) if each.release == record.release]
+    own = [each for each in select_new_revisions(steps) if each.release == record.release]
     first = min(each.revision for each in own)
     namespace, _, name = record.release.partition("/")
-    rollback = Cause.NEEDS_ROLLBACK.of(name, str(first - 1), namespace)
+    rollback = StepCause.NEEDS_ROLLBACK.of(name, str(first - 1), namespace)
     if first > 1 and live_records is None:
-        return _skip_release(steps, record.release, Cause.RELEASE_UNREADABLE.of(name), rollback)
+        return _skip_release(steps, record.release, StepCause.RELEASE_UNREADABLE.of(name), rollback)
     if _has_later_revision(own, live_records or ()):
-        why = Cause.LATER_REVISION.of(name)
+        why = StepCause.LATER_REVISION.of(name)
         if first == 1:
             return _skip_writes_to_releases(steps, {record.release}, why)
         return _skip_release(steps, record.release, why, rollback)
@@ -218,9 +218,9 @@ def _has_later_revision(own: Sequence[UndoStep], live_records: Iterable[JsonObje
     first = min(each.revision for each in own)
     for document in live_records:
         place = own[0].place._replace(name=get_name(document))
-        release, revision = parse_record_name(place)
+        release, revision = parse_revision_name(place)
         is_later = release == own[0].release and revision > first
-        if is_later and get_uid(document) not in uids and is_release_record(place, document):
+        if is_later and get_uid(document) not in uids and holds_revision(place, document):
             return True
     return False
 
@@ -230,24 +230,24 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
         return step
     place = step.place
     if place.qualified_resource in DATA_HOLDING_KINDS:
-        return step._replace(notes=[Cause.NEW_WITH_DATA.of()], obstacles=())
+        return step._replace(notes=[StepCause.NEW_WITH_DATA.of()], obstacles=())
     if not (step.is_new_and_untouched or step.revision):
         return step
     if is_custom_resource_group(place.group) or place.group.endswith(_STORAGE_GROUPS):
-        return step.take(UndoAction.STAYS, Cause.NEW_IN_RELEASE_WITH_DATA.of())
+        return step.take(UndoAction.STAYS, StepCause.NEW_IN_RELEASE_WITH_DATA.of())
     return step._replace(obstacles=()).take(
-        UndoAction.DELETE, Cause.NEW_IN_RELEASE.of(step.release)
+        UndoAction.DELETE, StepCause.NEW_IN_RELEASE.of(step.release)
     )
 
 
 def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
     """Do not restore an uninstalled Helm release if it has been installed again."""
     taken = {each.release for each in steps if each.revision and each.action is UndoAction.DIFFERS}
-    return _skip_writes_to_releases(steps, taken, Cause.REINSTALLED.of())
+    return _skip_writes_to_releases(steps, taken, StepCause.REINSTALLED.of())
 
 
 def skip_with_whole_upgrades(
-    steps: Sequence[UndoStep], places: Collection[ObjectLocation], reason: Reason
+    steps: Sequence[UndoStep], places: Collection[ObjectLocation], reason: StepNote
 ) -> list[UndoStep]:
     """Skip these objects, and the Helm upgrades that they are part of.
 
@@ -258,14 +258,14 @@ def skip_with_whole_upgrades(
     }
     releases = reverted & {each.release for each in steps if each.place in places}
     steps = [each.skip(reason) if each.place in places else each for each in steps]
-    return _skip_writes_to_releases(steps, releases, Cause.UPGRADE_SKIPPED.of())
+    return _skip_writes_to_releases(steps, releases, StepCause.UPGRADE_SKIPPED.of())
 
 
-def _skip_release(steps: Sequence[UndoStep], release: str, *reasons: Reason) -> list[UndoStep]:
+def _skip_release(steps: Sequence[UndoStep], release: str, *reasons: StepNote) -> list[UndoStep]:
     return [each.skip(*reasons) if each.release == release else each for each in steps]
 
 
 def _skip_writes_to_releases(
-    steps: Sequence[UndoStep], releases: Collection[str], why: Reason
+    steps: Sequence[UndoStep], releases: Collection[str], why: StepNote
 ) -> list[UndoStep]:
     return [each.skip(why) if each.release in releases and each.writes else each for each in steps]

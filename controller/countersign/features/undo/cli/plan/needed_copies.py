@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import SLICES, get_sliced_service
 from countersign.features.undo.cli.plan.needs import Need, Relation
-from countersign.features.undo.cli.read.recorded import LONGEST_PRUNE, read_cascades
+from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, read_cascades
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import get_mapping
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple, Protocol
 
-from countersign.features.undo.cli.plan.helm import parse_record_name, unpack_release
+from countersign.features.undo.cli.plan.helm import parse_revision_name, unpack_release
 from countersign.features.undo.cli.plan.helm_manifest import Reference, parse_manifest
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
@@ -133,7 +133,7 @@ def _list_owners(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _
 def _list_objects_of_release(place: ObjectLocation, record: JsonObject, kinds: Kinds) -> _Found:
     """The objects of a revision that is not deployed may have gone on purpose, or never existed."""
     is_deployed = get_string(record, "metadata", "labels", "status") == "deployed"
-    if is_deployed and parse_record_name(place)[1]:
+    if is_deployed and parse_revision_name(place)[1]:
         yield from _list_manifest(place, record, kinds)
 
 

@@ -13,7 +13,7 @@ from countersign.features.undo.cli.plan.compare import (
     is_regenerated,
     name_fields,
 )
-from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookkeeping
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.unrestored import find_unrestored_copies
@@ -42,7 +42,10 @@ from countersign.kube.document import JsonObject, get_list, get_mapping, get_str
 
 _RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
 _REQUESTED_SIZE: Final = ["spec", "resources", "requests", "storage"]
-_RESTORE_NOTES: Final = {"jobs.batch": Cause.SUSPENDED, DEFINITIONS: Cause.WITHOUT_RESOURCES}
+_RESTORE_NOTES: Final = {
+    "jobs.batch": StepCause.SUSPENDED,
+    DEFINITIONS: StepCause.WITHOUT_RESOURCES,
+}
 
 
 def plan_undo(
@@ -68,9 +71,9 @@ def plan_undo(
             if selected := [each for each in stored if each.selected]:
                 steps.append(plan_undo_step(selected, found, created=created, replace=replace))
         elif selected := [each for each in group if each.selected and not each.is_fully_undone]:
-            why = Cause.UNREADABLE.of()
+            why = StepCause.UNREADABLE.of()
             if errors and place in errors:
-                why = Cause.READ_FAILED.of(errors[place])
+                why = StepCause.READ_FAILED.of(errors[place])
             step = UndoStep(UndoAction.STAYS, place, selected, {}, {}, [why])
             if created or selected[0].entry.operation != CREATE:
                 step = step.skip(why)
@@ -98,18 +101,18 @@ def plan_undo_step(
         step = _set_aside(step, find_unrestored_copies(changes, created=created))
         step = _choose_action(step, created=created, replace=replace)
     except MALFORMED_DATA_ERRORS:
-        return step.skip(Cause.MALFORMED.of())
+        return step.skip(StepCause.MALFORMED.of())
     if step.action is not UndoAction.NOTHING:
         return step
     managers = get_list(live, "metadata", "managedFields")
     if any(get_string(each, "manager") == UNDO_FIELD_MANAGER for each in managers):
         return step.take(UndoAction.FINISH)
-    if Cause.COPY_LOST in step.causes:
+    if StepCause.COPY_LOST in step.causes:
         return step.take(UndoAction.CANNOT)
     if step.obstacles:
         return step.take(UndoAction.STAYS)
     if step.unrestored and not step.changes:
-        return step.take(UndoAction.STAYS, Cause.COPY_NOT_RESTORED.of())
+        return step.take(UndoAction.STAYS, StepCause.COPY_NOT_RESTORED.of())
     return step
 
 
@@ -138,7 +141,7 @@ def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
         return plan_revert(_aim_at(step, rewind.current), replace=replace)
     operations = [each.entry.operation for each in step.changes]
     if operations[:1] == [UPDATE] and operations[-1] != DELETE:
-        return step.skip(Cause.NOT_FOUND.of(), action=UndoAction.STAYS)
+        return step.skip(StepCause.NOT_FOUND.of(), action=UndoAction.STAYS)
     return step
 
 
@@ -146,9 +149,9 @@ def _aim_at(step: UndoStep, version: Version) -> UndoStep:
     conflicts = version.list_conflicts()
     obstacles = []
     if conflicts:
-        obstacles.append(Cause.CHANGED_SINCE.of(conflicts))
+        obstacles.append(StepCause.CHANGED_SINCE.of(conflicts))
     if version.lost:
-        obstacles.append(Cause.COPY_LOST.of(version.lost))
+        obstacles.append(StepCause.COPY_LOST.of(version.lost))
     return step._replace(wanted=version.document, obstacles=obstacles, open_fields=conflicts)
 
 
@@ -159,29 +162,29 @@ def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
         return step.take(UndoAction.NOTHING)
     names = name_fields(fields)
     paths = [each["path"] for each in fields]
-    notes = [Cause.FIELDS.of(names)]
+    notes = [StepCause.FIELDS.of(names)]
     if could_revert_delete_data(step.wanted, step.live):
-        return step.skip(Cause.MAY_DELETE_DATA.of(names))
+        return step.skip(StepCause.MAY_DELETE_DATA.of(names))
     if step.live.get("immutable") is True and any(path[0] != "metadata" for path in paths):
         if replace:
             return step.take(UndoAction.REPLACE, *notes)
-        return step.skip(Cause.IMMUTABLE.of())
+        return step.skip(StepCause.IMMUTABLE.of())
     if step.is_claim and _REQUESTED_SIZE in paths:
-        return step.skip(Cause.CANNOT_SHRINK.of())
+        return step.skip(StepCause.CANNOT_SHRINK.of())
     if get_string(step.live, "spec", "type") == "LoadBalancer" and ["spec", "type"] in paths:
-        notes.append(Cause.RELEASES_ADDRESS.of())
+        notes.append(StepCause.RELEASES_ADDRESS.of())
     return step.take(UndoAction.REVERT, *notes)
 
 
 def _plan_removal(step: UndoStep, *, created: bool) -> UndoStep:
     if step.place.qualified_resource in DATA_HOLDING_KINDS:
-        why = Cause.NEW_WITH_DATA
+        why = StepCause.NEW_WITH_DATA
     elif not created:
-        why = Cause.NEW
+        why = StepCause.NEW
     elif not step.is_new_and_untouched:
-        why = Cause.NEW_AND_CHANGED
+        why = StepCause.NEW_AND_CHANGED
     else:
-        return step.take(UndoAction.DELETE, Cause.DELETES_DEPENDENTS.of())
+        return step.take(UndoAction.DELETE, StepCause.DELETES_DEPENDENTS.of())
     if created:
         return step.skip(why.of(), action=UndoAction.STAYS)
     return step.take(UndoAction.STAYS, why.of())
@@ -193,13 +196,13 @@ def plan_recreation(step: UndoStep, rewind: Rewind, *, replace: bool = False) ->
         step = step._replace(obstacles=())
         if step.live:
             return step.take(UndoAction.NOTHING)
-        return step.take(UndoAction.STAYS, Cause.WOULD_RUN_AGAIN.of())
+        return step.take(UndoAction.STAYS, StepCause.WOULD_RUN_AGAIN.of())
     if not step.wanted:
         return step.take(UndoAction.CANNOT)
     if step.live and not is_terminating(step.live):
         return _plan_replacement(step, rewind, replace=replace)
     if keys := list_time_to_live_keys(step.place, step.wanted):
-        return step.take(UndoAction.RESTORE, Cause.WITHOUT_TIME_TO_LIVE.of(keys))
+        return step.take(UndoAction.RESTORE, StepCause.WITHOUT_TIME_TO_LIVE.of(keys))
     if note := _RESTORE_NOTES.get(step.place.qualified_resource):
         return step.take(UndoAction.RESTORE, note.of())
     return step.take(UndoAction.RESTORE)
@@ -216,10 +219,10 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
         return step.take(UndoAction.NOTHING)
     is_agents = rewind.is_untouched and kind not in (*DATA_HOLDING_KINDS, "jobs.batch")
     if not (is_agents or _is_bare_default_account(step) or (replace and step.place.namespace)):
-        return step.skip(Cause.NAME_TAKEN.of(names), action=UndoAction.DIFFERS)
+        return step.skip(StepCause.NAME_TAKEN.of(names), action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):
-        return step.skip(Cause.MAY_DELETE_DATA.of(names))
-    return step.take(UndoAction.REPLACE, Cause.FIELDS.of(names))
+        return step.skip(StepCause.MAY_DELETE_DATA.of(names))
+    return step.take(UndoAction.REPLACE, StepCause.FIELDS.of(names))
 
 
 def _is_bare_default_account(step: UndoStep) -> bool:

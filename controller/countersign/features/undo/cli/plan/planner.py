@@ -8,27 +8,28 @@ from typing import Final, NamedTuple
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import find_unmet_needs
-from countersign.features.undo.cli.plan.claims import (
+from countersign.features.undo.cli.plan.helm import (
+    adjust_steps_for_release,
+    find_helm_upgrades,
+    identify_release,
+    parse_revision_name,
+    rewind_uninstalled_revisions,
+    select_new_revisions,
+    skip_reinstalled_releases,
+)
+from countersign.features.undo.cli.plan.needed_copies import NeededCopies
+from countersign.features.undo.cli.plan.needs import Need
+from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.volumes import (
     explain_danger_to_claims,
     find_claims_deleted_with,
     find_claims_mounted_by,
     needs_old_volume,
     plan_binding,
 )
-from countersign.features.undo.cli.plan.helm import (
-    adjust_steps_for_release,
-    find_helm_upgrades,
-    identify_release,
-    parse_record_name,
-    rewind_uninstalled_records,
-    select_new_records,
-    skip_reinstalled_releases,
-)
-from countersign.features.undo.cli.plan.needed_copies import NeededCopies
-from countersign.features.undo.cli.plan.needs import Need
-from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.plan.reasons import Cause
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.cascades import load_cascades
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.dependents import find_owners_of_claims
 from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, is_name_of_object
@@ -37,9 +38,8 @@ from countersign.features.undo.cli.read.live import (
     read_volumes,
     try_reading_live_objects,
 )
-from countersign.features.undo.cli.read.recorded import load_cascades
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.inventory import (
@@ -70,8 +70,8 @@ class Plan(NamedTuple):
 
 
 def build_plan(context: Context, selection: Selection) -> Plan:
-    steps = _plan_steps(context, rewind_uninstalled_records(selection.changes))
-    if selection.subject is Subject.CHANGES:
+    steps = _plan_steps(context, rewind_uninstalled_revisions(selection.changes))
+    if selection.subject is SelectionKind.CHANGES:
         steps = _widen_to_helm_upgrades(context, steps)
     steps += _plan_unrecorded_objects(context.cluster, selection)
     steps, needed = _add_needs(context, steps)
@@ -79,8 +79,8 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     steps = _leave_out(steps, context.options.without, needed)
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
-            steps[index] = step.skip(Cause.ERROR.of(selection.unfinished[step.place]))
-    if selection.subject is Subject.DELETION:
+            steps[index] = step.skip(StepCause.ERROR.of(selection.unfinished[step.place]))
+    if selection.subject is SelectionKind.DELETION:
         return Plan(steps, selection.records)
     undone = [change.entry for step in steps if step.writes for change in step.changes]
     return Plan(steps, [each for each in selection.records if any(map(each.includes, undone))])
@@ -92,7 +92,7 @@ def _plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Und
     live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
     steps = plan_undo(changes, *live, created=options.created, replace=options.replace)
     steps = list(map(identify_release, steps))
-    for record in {each.release: each for each in select_new_records(steps)}.values():
+    for record in {each.release: each for each in select_new_revisions(steps)}.values():
         steps = adjust_steps_for_release(steps, record, _list_release_records(cluster, record))
     steps = skip_reinstalled_releases(steps)
     find_owners = cache(partial(find_owners_of_claims, cluster))
@@ -106,7 +106,7 @@ def _plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Und
 
 def _list_release_records(cluster: KubectlClient, record: UndoStep) -> list[JsonObject] | None:
     """None if they cannot be read."""
-    if record.causes & {Cause.UNREADABLE, Cause.READ_FAILED, Cause.MALFORMED}:
+    if record.causes & {StepCause.UNREADABLE, StepCause.READ_FAILED, StepCause.MALFORMED}:
         return None
     selector = f"owner=helm,name={record.release.partition('/')[2]}"
     try:
@@ -133,13 +133,13 @@ def _widen_to_helm_upgrades(context: Context, steps: Sequence[UndoStep]) -> list
     listed = store.list_entries(HistoryFilter(since=min(times) - _LONGEST_UPGRADE))
     entries = [each for each in listed if not store.get_entry_label(each, LABEL_RUN)]
     record_changes = store.load_entry_bodies(
-        [each for each in entries if parse_record_name(each.place)[0] in selected]
+        [each for each in entries if parse_revision_name(each.place)[0] in selected]
     )
     names = set[str]().union(*selected.values())
     records = set()
     more = set()
     for record, during in find_helm_upgrades(record_changes, entries):
-        if not during.isdisjoint(selected[parse_record_name(record)[0]]):
+        if not during.isdisjoint(selected[parse_revision_name(record)[0]]):
             records.add(record)
             more |= during - names
     if not more:
@@ -160,7 +160,7 @@ def _plan_unrecorded_objects(cluster: KubectlClient, selection: Selection) -> li
     known = {each.entry.place for each in selection.changes if each.selected}
     live = try_reading_live_objects(cluster, {each.place for each in missing} - known)
     return [
-        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[Cause.NO_COPY.of()])
+        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[StepCause.NO_COPY.of()])
         for place, found in live.found.items()
         if not found
     ]
@@ -205,12 +205,12 @@ def _plan_needed_copies(
     notes = {}
     for cause in causes:
         for entry in copies.cascades.expand([cause]):
-            notes[entry.place] = Cause.WENT_WITH.of(cause.place.display_name)
+            notes[entry.place] = StepCause.WENT_WITH.of(cause.place.display_name)
     for cause, need in causes.items():
-        notes[cause.place] = Cause.NEEDED.of(need.needed_by.display_name, cause.username)
+        notes[cause.place] = StepCause.NEEDED.of(need.needed_by.display_name, cause.username)
     changes = load_cascades(context.history, copies.cascades, list(causes))
     changes = [change for change in changes if change.entry.place not in planned]
-    joined = _plan_if_missing(context, rewind_uninstalled_records(changes))
+    joined = _plan_if_missing(context, rewind_uninstalled_revisions(changes))
     return [step._replace(notes=[notes[step.place], *step.notes]) for step in joined]
 
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
@@ -37,8 +37,8 @@ class UndoStep(NamedTuple):
     wanted: JsonObject
     """The object as it was before the changes; empty if there was none."""
     live: JsonObject
-    notes: Sequence[Reason] = ()
-    obstacles: Sequence[Reason] = ()
+    notes: Sequence[StepNote] = ()
+    obstacles: Sequence[StepNote] = ()
     """Why the object will not be as before. Any obstacle makes `undo` exit with 1."""
     open_fields: Sequence[str] = ()
     """The fields that cannot be reverted."""
@@ -66,11 +66,11 @@ class UndoStep(NamedTuple):
         return not get_uid(self.live) or get_uid(self.wanted) != get_uid(self.live)
 
     @property
-    def causes(self) -> set[Cause]:
+    def causes(self) -> set[StepCause]:
         return {each.cause for each in (*self.notes, *self.obstacles)}
 
-    def take(self, action: UndoAction, *notes: Reason) -> "UndoStep":
+    def take(self, action: UndoAction, *notes: StepNote) -> "UndoStep":
         return self._replace(action=action, notes=notes)
 
-    def skip(self, *obstacles: Reason, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
+    def skip(self, *obstacles: StepNote, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
         return self._replace(action=action, notes=(), obstacles=obstacles)

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from countersign.features.undo.cli.read.recorded import (
+from countersign.features.undo.cli.read.cascades import (
     LONGEST_PRUNE,
     format_all_deletions_flags,
     is_by_controller,

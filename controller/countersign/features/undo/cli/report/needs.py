@@ -7,7 +7,7 @@ from typing import Final
 from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds
-from countersign.features.undo.cli.plan.helm import parse_record_name
+from countersign.features.undo.cli.plan.helm import parse_revision_name
 from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.verify.needs import find_copies
 from countersign.features.undo.history.entry import ObjectLocation
@@ -46,7 +46,7 @@ def describe_unmet_needs(context: Context, unmet: UnmetNeeds) -> list[str]:
 
 def _describe_release(record: ObjectLocation, needs: Sequence[Need]) -> Iterator[str]:
     """Helm creates what is absent when it rolls back, also to the current revision."""
-    release, revision = parse_record_name(record)
+    release, revision = parse_revision_name(record)
     name = release.partition("/")[2]
     for need in needs:
         yield f"{_get_heading([need])} {need.place.display_name}, which the Helm release {release} lists."

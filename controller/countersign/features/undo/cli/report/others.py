@@ -13,16 +13,16 @@ from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, is_name_of_object
-from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
-from countersign.features.undo.cli.read.recorded import (
+from countersign.features.undo.cli.read.cascades import (
     LONGEST_PRUNE,
     format_all_deletions_flags,
     is_housekeeping,
 )
+from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, is_name_of_object
+from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.advice import advise_on_namespace
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
 from countersign.kube.words import format_truncated_list
@@ -35,7 +35,7 @@ def describe_other_deletions(
 ) -> list[str]:
     others = _find_absent(context, _list_deleted_nearby(context, selection, steps))
     lines = []
-    if selection.subject is Subject.DELETION:
+    if selection.subject is SelectionKind.DELETION:
         record = selection.records[0]
         if line := _describe_deletions_of_requester(context, record):
             lines.append(line)

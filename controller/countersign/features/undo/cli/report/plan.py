@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from countersign.cli.terminal import Part, style_bold, style_red, style_yellow
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.notes import describe_notes
 from countersign.features.undo.cli.plan.planner import Plan
-from countersign.features.undo.cli.plan.reasons import describe_reasons
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
 from countersign.features.undo.cli.report.approvers import (
@@ -19,7 +19,7 @@ from countersign.features.undo.cli.report.listing import (
     format_volume_count_and_size,
     format_volume_lines,
 )
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.gaps import Gaps
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.manifests import describe_role_binding
@@ -37,11 +37,11 @@ def print_plan(context: Context, selection: Selection, plan: Plan, gaps: Gaps) -
     terminal = context.terminal
     steps = [each for each in plan.steps if each.action is not UndoAction.NOTHING]
     approvers: Mapping[ObjectLocation, str] = {}
-    if selection.subject is Subject.CHANGES:
+    if selection.subject is SelectionKind.CHANGES:
         approvers = _find_approvers(context, steps)
     else:
         title = "retained disks"
-        if selection.subject is Subject.DELETION:
+        if selection.subject is SelectionKind.DELETION:
             title = selection.records[0].target_description
         terminal.print_line(style_bold(f"Restore {title}"))
         terminal.print_titled_rows(_summarize(context, selection, steps, gaps))
@@ -63,7 +63,7 @@ def _summarize(
     record = selection.records[0]
     lost = [*gaps.data, *gaps.metadata, *record.kinds_not_copied]
     lost += [f"the annotations and requested size of PVC {each}" for each in gaps.bare_claims]
-    if selection.subject is Subject.DISKS:
+    if selection.subject is SelectionKind.DISKS:
         lost.append("everything else, such as workloads and Secrets")
     else:
         entries = (each.entry for each in selection.changes)
@@ -106,7 +106,7 @@ def _find_approvers(context: Context, steps: Sequence[UndoStep]) -> dict[ObjectL
 
 
 def _list_notes(step: UndoStep) -> list[str]:
-    notes = [describe_reasons([*step.notes, *step.obstacles])]
+    notes = [describe_notes([*step.notes, *step.obstacles])]
     overwrites = step.action in (UndoAction.REVERT, UndoAction.REPLACE)
     if overwrites and step.place.qualified_resource == "secrets":
         notes.insert(0, "restores the Secret's previous value")

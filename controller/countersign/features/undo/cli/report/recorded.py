@@ -9,14 +9,14 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryStore
-from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
-from countersign.features.undo.cli.read.recorded import (
+from countersign.features.undo.cli.read.cascades import (
     LONGEST_PRUNE,
     is_by_controller,
     is_housekeeping,
     read_cascades,
 )
+from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryStore
+from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.report.accidents import group_into_accidents
 from countersign.features.undo.history.cascades import Cascades

@@ -9,19 +9,19 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import style_green, style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds
-from countersign.features.undo.cli.plan.reasons import Cause, describe_reasons
+from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.report.needs import describe_unmet_needs
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.gaps import Gaps
-from countersign.features.undo.cli.verify.steps import Outcome
+from countersign.features.undo.cli.verify.steps import StepResult
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
 
 class Result(NamedTuple):
-    outcomes: Sequence[Outcome]
+    outcomes: Sequence[StepResult]
     gaps: Gaps
     needs: UnmetNeeds
     restarts: Sequence[ObjectLocation]
@@ -38,9 +38,9 @@ def print_result(context: Context, selection: Selection, result: Result) -> None
     terminal = context.terminal
     left = [each for each in result.outcomes if not each.is_done]
     for step in (each.remaining for each in left if not each.has_failed):
-        why = describe_reasons(step.obstacles)
+        why = describe_notes(step.obstacles)
         terminal.print_line(style_yellow(f"Not undone: {step.place.display_name}:"), f" {why}.")
-    if selection.subject is Subject.DELETION and result.is_complete:
+    if selection.subject is SelectionKind.DELETION and result.is_complete:
         target = selection.records[0].target_description
         terminal.print_line(style_green(f"{target[:1].upper()}{target[1:]} is restored."))
     missing = [*_describe_gaps(result.gaps), *describe_unmet_needs(context, result.needs)]
@@ -114,8 +114,8 @@ def _list_next_steps(selection: Selection, result: Result) -> Iterator[str]:
     if any(each.kinds_not_copied for each in selection.records):
         yield 'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
     has_claims = any(each.planned.is_claim and each.is_done for each in result.outcomes)
-    has_more = any(Cause.NEEDED in outcome.planned.causes for outcome in result.outcomes)
-    if selection.subject is Subject.DISKS and has_claims and not has_more:
+    has_more = any(StepCause.NEEDED in outcome.planned.causes for outcome in result.outcomes)
+    if selection.subject is SelectionKind.DISKS and has_claims and not has_more:
         yield "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs. Apply your workloads and Secrets again from your own manifests. A database still expects its old password, so reset that if your chart generates a new one."
     if any(each.has_failed for each in result.outcomes):
         yield "Fix the errors above, then run the same command again, with any flag that they name. To skip an object, add --except KIND/NAME."

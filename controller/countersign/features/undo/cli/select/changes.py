@@ -17,7 +17,7 @@ from countersign.features.undo.cli.select.deletions import (
     load_changes,
     load_deletion,
 )
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import (
     RecordedChange,
@@ -47,14 +47,14 @@ def select_changes(context: Context, history_filter: HistoryFilter) -> Selection
         warnings.append(warning)
     selected = (change.entry for change in changes if change.selected)
     records = find_approved_deletions(context.records, selected)
-    return Selection(Subject.CHANGES, changes, records, warnings=warnings)
+    return Selection(SelectionKind.CHANGES, changes, records, warnings=warnings)
 
 
 def add_contents_of_records(context: Context, selection: Selection) -> Selection:
     """Adds what the selected records' deletions have removed, once they are complete."""
-    if selection.subject is Subject.DISKS:
+    if selection.subject is SelectionKind.DISKS:
         return selection
-    if selection.subject is Subject.DELETION:
+    if selection.subject is SelectionKind.DELETION:
         return selection._replace(changes=load_deletion(context, selection.records[0]))
     records = selection.records
     changes = list(selection.changes)

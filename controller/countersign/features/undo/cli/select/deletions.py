@@ -19,7 +19,7 @@ from countersign.features.undo.cli.read.records import (
     read_targets,
     read_volumes_of,
 )
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS, would_creation_start_backup_or_job
@@ -37,7 +37,7 @@ def select_deletion(context: Context, record: DeletionRecord) -> Selection:
     check_not_discarded([record], record.target_description)
     if record.scope and not context.history.namespace:
         context.history.use_history_left_by_helm_rollback(record.own_namespace)
-    return Selection(Subject.DELETION, (), [record])
+    return Selection(SelectionKind.DELETION, (), [record])
 
 
 def check_not_discarded(records: Sequence[DeletionRecord], description: str) -> None:

@@ -18,7 +18,7 @@ from countersign.features.undo.cli.select.deletions import (
     check_not_discarded,
     select_executed,
 )
-from countersign.features.undo.cli.select.selection import Selection, Subject
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.kube.document import JsonObject, get_name, get_owner_uids, get_string
 from countersign.kube.errors import CountersignError
 
@@ -63,7 +63,7 @@ def select_disks(context: Context, name: str, choose: ChooseDisk) -> Selection:
     records = context.records
     named = find_released_records(records, name)
     if not named and not any(name in each.volume_names for each in records):
-        return Selection(Subject.DISKS, (), ())
+        return Selection(SelectionKind.DISKS, (), ())
     check_not_discarded(named, name)
     disks = list_disks(records, read_volumes_of(context.cluster, records))
     chosen = _choose_disks(context, disks, named, name, choose)
@@ -73,7 +73,7 @@ def select_disks(context: Context, name: str, choose: ChooseDisk) -> Selection:
         if disk.record in named and disk not in chosen and not disk.is_bound
     ]
     claims = [claim for each in chosen for claim in each.record.unpack_claims()]
-    return Selection(Subject.DISKS, claims, [each.record for each in chosen], notes=notes)
+    return Selection(SelectionKind.DISKS, claims, [each.record for each in chosen], notes=notes)
 
 
 def _choose_disks(

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 
 from countersign.api.types import DEFAULT_KEEP_DELETED
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE
 from countersign.features.undo.cli.read.history import HistoryFilter
-from countersign.features.undo.cli.read.recorded import LONGEST_PRUNE
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import ALWAYS, CREATE, DELETE, HistoryEntry

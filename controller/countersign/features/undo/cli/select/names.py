@@ -6,14 +6,14 @@ from countersign.features.undo.cli.select.advice import (
     advise_on_namespace,
     describe_contents_of_namespace,
 )
+from countersign.features.undo.cli.select.causes import (
+    select_all_deletions,
+    select_recorded_by_name,
+)
 from countersign.features.undo.cli.select.changes import select_changes
 from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_deletion
 from countersign.features.undo.cli.select.disks import ChooseDisk, select_disks
 from countersign.features.undo.cli.select.evictions import explain_unknown_name
-from countersign.features.undo.cli.select.recorded import (
-    select_all_deletions,
-    select_recorded_by_name,
-)
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.kube.errors import CountersignError
 

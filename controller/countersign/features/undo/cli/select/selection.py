@@ -11,7 +11,7 @@ from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 
 
-class Subject(Enum):
+class SelectionKind(Enum):
     """What the user has asked for."""
 
     CHANGES = auto()
@@ -33,7 +33,7 @@ class Recorded(NamedTuple):
 
 
 class Selection(NamedTuple):
-    subject: Subject
+    subject: SelectionKind
     changes: Sequence[RecordedChange]
     records: Sequence[DeletionRecord]
     """The deletions that are restored as a whole."""

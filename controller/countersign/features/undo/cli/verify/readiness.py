@@ -28,7 +28,7 @@ from countersign.features.undo.cli.verify.rollouts import (
     identify_workload,
     index_warnings,
 )
-from countersign.features.undo.cli.verify.steps import Outcome
+from countersign.features.undo.cli.verify.steps import StepResult
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import JsonObject, get_mapping
@@ -46,7 +46,7 @@ class _Unready(NamedTuple):
     """Empty if it is gone, or cannot be read."""
 
 
-def check_readiness(context: Context, outcomes: Sequence[Outcome]) -> bool:
+def check_readiness(context: Context, outcomes: Sequence[StepResult]) -> bool:
     """Returns false if the user has asked to wait, and a workload was not ready in time."""
     terminal = context.terminal
     steps = [outcome.planned for outcome in outcomes if _is_in_previous_state(outcome)]
@@ -79,7 +79,7 @@ def check_readiness(context: Context, outcomes: Sequence[Outcome]) -> bool:
     return False
 
 
-def _is_in_previous_state(outcome: Outcome) -> bool:
+def _is_in_previous_state(outcome: StepResult) -> bool:
     """Whether the object exists as it was before, through this run or an earlier one."""
     step = outcome.planned
     if not outcome.is_done or step.action is UndoAction.DELETE:

@@ -10,7 +10,7 @@ from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrentl
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.live import list_all_pages
-from countersign.features.undo.cli.verify.steps import Outcome
+from countersign.features.undo.cli.verify.steps import StepResult
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.fields import VALUE_MAPS
 from countersign.kube.document import get_mapping, get_name, get_string
@@ -23,7 +23,7 @@ _REFERENCES: Final = {
 
 
 def find_workloads_to_restart(
-    cluster: KubectlClient, outcomes: Sequence[Outcome]
+    cluster: KubectlClient, outcomes: Sequence[StepResult]
 ) -> list[ObjectLocation]:
     """It leaves out those that the user may not list."""
     written = [each.planned for each in outcomes if each.planned.writes and not each.has_failed]

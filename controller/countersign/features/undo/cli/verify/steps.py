@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.plan.compare import compare_with_recreated
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo_step
-from countersign.features.undo.cli.plan.reasons import Cause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import (
     LiveObjects,
@@ -17,7 +17,7 @@ from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_uid, is_terminating
 
 
-class Outcome(NamedTuple):
+class StepResult(NamedTuple):
     planned: UndoStep
     remaining: UndoStep
     has_failed: bool
@@ -30,7 +30,7 @@ class Outcome(NamedTuple):
 
 def verify_steps(
     cluster: KubectlClient, steps: Sequence[UndoStep], failed: Mapping[ObjectLocation, UndoStep]
-) -> list[Outcome]:
+) -> list[StepResult]:
     written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
     live = try_reading_live_objects(cluster, written)
     outcomes = []
@@ -38,22 +38,22 @@ def verify_steps(
         remaining = failed.get(step.place, step)
         if step.place in written:
             remaining = _verify_step(step, live)
-        outcomes.append(Outcome(step, remaining, has_failed=step.place in failed))
+        outcomes.append(StepResult(step, remaining, has_failed=step.place in failed))
     return outcomes
 
 
 def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
     found = live.found[step.place]
     if step.place in live.errors:
-        return step.skip(Cause.READ_FAILED.of(live.errors[step.place]))
+        return step.skip(StepCause.READ_FAILED.of(live.errors[step.place]))
     if found is None:
-        return step.skip(Cause.NOT_VERIFIED.of())
+        return step.skip(StepCause.NOT_VERIFIED.of())
     if step.action is UndoAction.DELETE:
         if get_uid(found) == get_uid(step.live) and not is_terminating(found):
-            return step.skip(Cause.STILL_EXISTS.of())
+            return step.skip(StepCause.STILL_EXISTS.of())
         return step.take(UndoAction.NOTHING)
     if step.recreates and is_deleted(found):
-        return step.skip(Cause.DELETED_AGAIN.of())
+        return step.skip(StepCause.DELETED_AGAIN.of())
     after = plan_undo_step(step.changes, found)
     if after.action is UndoAction.DIFFERS and step.action is UndoAction.RESTORE:
         # It may have gained defaults.
@@ -62,7 +62,7 @@ def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:
         ):
             return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
     elif after.action is UndoAction.DIFFERS and step.action is UndoAction.REPLACE:
-        return after.skip(Cause.MUTATED.of())
+        return after.skip(StepCause.MUTATED.of())
     elif after.writes and after.action is not UndoAction.FINISH:
-        return after.skip(Cause.STILL_DIFFERS.of())
+        return after.skip(StepCause.STILL_DIFFERS.of())
     return after

@@ -11,9 +11,9 @@ from countersign.features.undo.cli.apply.replacement import UnsafeReplacementErr
 from countersign.features.undo.cli.apply.writer import Writer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
-from countersign.features.undo.cli.plan.claims import find_retaining_record, needs_old_volume
-from countersign.features.undo.cli.plan.reasons import Cause
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.volumes import find_retaining_record, needs_old_volume
 from countersign.features.undo.cli.read.claims import get_volume_name, is_bound, may_use_claim
 from countersign.features.undo.cli.read.live import (
     VOLUMES,
@@ -127,7 +127,7 @@ def restore_claims(
     bound = read_claims()
     for claim in writer.drop_failed(claims):
         if is_deleted(bound[claim.place]):
-            writer.fail(claim, Cause.DELETED_AGAIN.of())
+            writer.fail(claim, StepCause.DELETED_AGAIN.of())
         elif get_volume_name(bound[claim.place]) != get_volume_name(claim.wanted):
             # A controller has created the PVC first.
-            writer.fail(claim, Cause.BOUND_ELSEWHERE.of())
+            writer.fail(claim, StepCause.BOUND_ELSEWHERE.of())

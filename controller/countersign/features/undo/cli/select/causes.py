@@ -11,9 +11,7 @@ from typing import Final
 
 from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter
-from countersign.features.undo.cli.read.live import try_reading_live_objects
-from countersign.features.undo.cli.read.recorded import (
+from countersign.features.undo.cli.read.cascades import (
     LONGEST_PRUNE,
     is_housekeeping,
     list_deleted_just_before,
@@ -22,9 +20,11 @@ from countersign.features.undo.cli.read.recorded import (
     read_cascades,
     select_executed_entries,
 )
+from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter
+from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.deletions import find_approved_deletions
-from countersign.features.undo.cli.select.selection import Recorded, Selection, Subject
+from countersign.features.undo.cli.select.selection import Recorded, Selection, SelectionKind
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
@@ -42,7 +42,7 @@ def select_all_deletions(context: Context, wanted: HistoryFilter) -> Selection:
     causes = [entry for entry in matching if not is_housekeeping(entry)]
     records = find_approved_deletions(context.records, causes)
     return Selection(
-        Subject.CHANGES, (), records, recorded=Recorded(wanted.namespace, cascades, causes)
+        SelectionKind.CHANGES, (), records, recorded=Recorded(wanted.namespace, cascades, causes)
     )
 
 
@@ -83,7 +83,7 @@ def select_recorded_by_name(context: Context, wanted: HistoryFilter) -> Selectio
         )
     recorded = Recorded(namespace, cascades, causes, is_gone_again=is_gone)
     notes = _describe_choice(named, causes)
-    return Selection(Subject.CHANGES, (), records, recorded=recorded, notes=notes)
+    return Selection(SelectionKind.CHANGES, (), records, recorded=recorded, notes=notes)
 
 
 def _find_namespace_to_read(context: Context, wanted: HistoryFilter) -> str | None:

@@ -1,6 +1,6 @@
 """Why a step is taken, or why it falls short.
 
-Code compares causes. Only `describe_reasons` makes sentences, when they are printed.
+Code compares causes. Only `describe_notes` makes sentences, when they are printed.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,7 +13,7 @@ _MAX_LISTED: Final = 5
 
 
 @unique
-class Cause(Enum):
+class StepCause(Enum):
     """Each value is the template of a sentence."""
 
     # What a step does
@@ -101,16 +101,16 @@ class Cause(Enum):
     MUTATED = "it differs from its previous version after it was written. If a controller or an admission webhook changes it, fix it there"
     STILL_DIFFERS = "it still differs from its previous version. Run the same command again, or fix it with kubectl edit"
 
-    def of(self, *details: str | Sequence[str]) -> "Reason":
-        return Reason(self, details)
+    def of(self, *details: str | Sequence[str]) -> "StepNote":
+        return StepNote(self, details)
 
 
-class Reason(NamedTuple):
-    cause: Cause
+class StepNote(NamedTuple):
+    cause: StepCause
     details: tuple[str | Sequence[str], ...]
 
 
-def describe_reasons(reasons: Iterable[Reason]) -> str:
+def describe_notes(reasons: Iterable[StepNote]) -> str:
     return "; ".join(each.cause.value.format(*map(_format, each.details)) for each in reasons)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.features.undo.cli.plan.reasons import Cause, Reason
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import (
     get_release_time,
@@ -52,16 +52,16 @@ def plan_binding(
     volume = get_volume_name(step.wanted)
     record = find_retaining_record(records, step)
     if volume not in volumes:
-        return step.skip(Cause.VOLUME_GONE.of(volume))
+        return step.skip(StepCause.VOLUME_GONE.of(volume))
     if record is None:
-        return step.skip(Cause.VOLUME_NOT_RETAINED.of(volume))
+        return step.skip(StepCause.VOLUME_NOT_RETAINED.of(volume))
     if step.writes:
         return step
     # Anybody may have created a PVC that waits under this name, and nobody has reviewed the
     # deletion that released a volume.
     is_taken = get_volume_name(step.live) or record.kind is RecordKind.RELEASED
     if step.action is UndoAction.DIFFERS and is_taken:
-        return step.skip(Cause.CLAIM_TAKEN.of(volume, format_time(record.until)))
+        return step.skip(StepCause.CLAIM_TAKEN.of(volume, format_time(record.until)))
     return step._replace(action=UndoAction.BIND, obstacles=())
 
 
@@ -118,13 +118,13 @@ def _was_in_use_at(volume: JsonObject, time: datetime) -> bool:
     return created - _CLOCK_SKEW <= time <= released + _CLOCK_SKEW
 
 
-def explain_danger_to_claims(live: JsonObject, owners: set[str] | None) -> Reason | None:
+def explain_danger_to_claims(live: JsonObject, owners: set[str] | None) -> StepNote | None:
     """None if deleting the object deletes no PVC. `owners` are those of the namespace's PVCs."""
     if owners is None:
-        return Cause.MAY_OWN_CLAIMS.of()
+        return StepCause.MAY_OWN_CLAIMS.of()
     policy = get_string(live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
     if policy == "Delete":
-        return Cause.DELETES_CLAIMS.of()
+        return StepCause.DELETES_CLAIMS.of()
     if get_uid(live) in owners:
-        return Cause.OWNS_CLAIMS.of()
+        return StepCause.OWNS_CLAIMS.of()
     return None
