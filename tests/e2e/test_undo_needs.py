@@ -34,7 +34,7 @@ def build_user_of_secret(name, secret, kind="Deployment"):
     return workload
 
 
-def test_release_without_its_cluster_scoped_objects_is_whole_after_the_printed_command(
+def test_release_without_its_cluster_scoped_objects_is_whole_once_its_owner_deploys_it(
     cluster, shop, alice, tmp_path
 ):
     webhooks = manifest("ValidatingWebhookConfiguration", shop)
@@ -53,8 +53,9 @@ def test_release_without_its_cluster_scoped_objects_is_whole_after_the_printed_c
         "validatingwebhookconfigurations",
     ]
     assert not cluster.api.exists(path("clusterroles", shop))
-    [mend] = re.findall(r"(?m)^ +helm (rollback .*)", said)
-    cluster.helm("alice", *mend.split()).check_returncode()
+    assert f"Ask the owner of the release {shop}/web to deploy it again" in said
+    assert "helm " not in said
+    cluster.helm("alice", "upgrade", "web", tmp_path / "chart", "-n", shop).check_returncode()
     assert cluster.api.exists(path("clusterroles", shop))
     run_plugin(alice, command)
     cluster.helm("alice", "uninstall", "web", "-n", shop).check_returncode()

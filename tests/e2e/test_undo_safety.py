@@ -173,7 +173,8 @@ def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, st
     wait_for_entries(cluster, name, 5)
     if story == "upgraded since":
         helm("alice", "upgrade", "--reuse-values")
-        assert "helm rollback shop 1" in run_plugin(alice, f"undo --by kiro -n {name} --yes", 1)
+        said = run_plugin(alice, f"undo --by kiro -n {name} --yes", 1)
+        assert "revision 2 is not reverted. Ask the release's owner" in said
         assert read_release_state() == ("bad", True, ["superseded", "superseded", "deployed"])
         return
     run_plugin(alice, f"undo {'cm/web' if story == 'one object' else '--by kiro'} -n {name} --yes")

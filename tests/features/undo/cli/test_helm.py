@@ -127,12 +127,13 @@ def test_upgrade_ends_with_its_last_update_if_the_history_lacks_the_records(shop
     assert shop.read(SECOND)["binaryData"] == {"after": "1"}
 
 
-def test_release_with_a_later_revision_is_left_to_helm(shop):
+def test_release_with_a_later_revision_is_left_to_its_owner(shop):
     install(shop)
     upgrade(shop, EXTRA)
     upgrade(shop, revision=3, by="")
     assert (shop.undo(), shop.calls) == (1, [])
-    assert "helm rollback web 1 -n shop" in shop.shown
+    assert "revision 2 is not reverted. Ask the release's owner to deploy" in shop.shown
+    assert "helm " not in shop.shown
 
 
 def test_installation_with_a_later_revision_is_not_deleted(shop):
@@ -140,7 +141,7 @@ def test_installation_with_a_later_revision_is_not_deleted(shop):
     shop.create(build_helm_record(2, "deployed"))
     assert (shop.undo(created=True), shop.calls) == (1, [])
     assert "has a later revision" in shop.shown
-    assert "rollback" not in shop.shown
+    assert "owner" not in shop.shown
 
 
 def test_installation_is_deleted_only_with_the_created_flag(shop):
@@ -154,7 +155,7 @@ def test_release_whose_records_cannot_be_read_is_left_to_helm(shop):
     upgrade(shop)
     shop.errors["get", "/secrets"] = FORBIDDEN
     assert (shop.undo("shop/first"), shop.calls) == (1, [])
-    assert "the records of the Helm release web cannot be read" in shop.shown
+    assert "the revisions of the Helm release web cannot be read" in shop.shown
 
 
 def uninstall(shop, revisions):

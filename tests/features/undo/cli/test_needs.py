@@ -1,11 +1,14 @@
 """What a restored object needs comes back with it, or is named."""
 
+import base64
+import gzip
+import json
 import re
 from datetime import timedelta
 
 import pytest
 
-from countersign.features.undo.cli.plan.helm_manifest import Reference, parse_manifest
+from countersign.features.undo.cli.plan.helm_storage import Reference, parse_manifest
 from countersign.features.undo.cli.verify import needs
 from countersign.kube.document import get_owner_uids, get_uid
 from tests.features.undo.cli._deletions import PRUNE, create, delete, list_names
@@ -21,6 +24,7 @@ from tests.features.undo.history._recorded import COLLECTOR
 MINUTE = timedelta(minutes=1)
 KEY = {"name": "key"}
 MOUNTS_KEY = {"volumes": [{"secret": {"secretName": "key"}}]}
+REDEPLOY = "Ask the owner of the release shop/web to deploy it again with their own permissions"
 MANIFEST = """\
 ---
 # Source: web/templates/role.yaml
@@ -193,8 +197,8 @@ def test_definition_joins_if_its_kind_is_not_served(cluster):
     assert cluster.read(definition)
 
 
-@pytest.mark.parametrize(("kind", "driver"), [("Secret", ""), ("ConfigMap", "configmap")])
-def test_release_returns_with_its_manifest_or_helm_is_to_mend_it(cluster, kind, driver):
+@pytest.mark.parametrize("kind", ["Secret", "ConfigMap"])
+def test_release_returns_with_its_manifest_or_its_owner_is_to_deploy_it(cluster, kind):
     delete(cluster, create(cluster, "key"), "erin")
     for revision, status in ((1, "superseded"), (2, "uninstalling")):
         manifest = MANIFEST.replace("reader", f"reader-{revision}")
@@ -204,7 +208,8 @@ def test_release_returns_with_its_manifest_or_helm_is_to_mend_it(cluster, kind, 
         assert re.findall(r"Missing: (\S+ \S+),", cluster.shown) == [
             "clusterroles.rbac.authorization.k8s.io reader-2"
         ]
-        assert f"{driver} helm rollback web 2 -n shop" in cluster.shown
+        assert REDEPLOY in cluster.shown
+        assert "helm " not in cluster.shown
     assert "key" in list_names(cluster)
     assert not cluster.read(build("ClusterRole", "reader-2", ""))
     cluster.create(build("ClusterRole", "reader-2", ""))
@@ -232,7 +237,7 @@ def test_object_needs_the_manifest_of_a_release_that_has_stayed(cluster, status,
     lose_member_of_release(cluster, name)
     for _ in range(2):
         assert cluster.undo(f"shop/{name}") == code
-        assert ("helm rollback web 10 -n shop" in cluster.shown) == code
+        assert (REDEPLOY in cluster.shown) == code
         assert ("settings" in list_names(cluster)) == code
 
 
@@ -243,12 +248,45 @@ def test_release_that_the_person_may_not_read_gets_a_warning(cluster):
     assert "credentials: secrets shop/sh.helm.release.v1.web.*" in cluster.shown
 
 
+def build_large_revision(status, inflated):
+    packed = base64.b64encode(base64.b64encode(gzip.compress(inflated, 1))).decode()
+    return build_helm_record(1, status) | {"data": {"release": packed}}
+
+
+def inflate_manifest(manifest):
+    return json.dumps({"name": "web", "version": 1, "manifest": manifest}).encode()
+
+
+TOO_LARGE = {
+    "bytes": lambda: inflate_manifest(" " * 2**25),
+    "JSON values": lambda: b'{"name": "web", "version": 1, "a": [' + b"[]," * 2**20 + b"[]]}",
+    "YAML values": lambda: inflate_manifest("- a\n" * 2**20),
+    "objects": lambda: inflate_manifest(MANIFEST * 2501),
+}
+
+
+@pytest.mark.parametrize("excess", TOO_LARGE)
+def test_release_that_exceeds_a_limit_is_restored_and_named_as_not_checked(cluster, excess):
+    revision = cluster.create(build_large_revision("uninstalling", TOO_LARGE[excess]()))
+    delete(cluster, revision)
+    assert cluster.undo(**PRUNE) == 0
+    assert "Not checked: secrets shop/sh.helm.release.v1.web.v1 holds" in cluster.shown
+    assert cluster.read(revision)
+
+
+def test_too_large_release_that_has_stayed_is_named_as_not_checked(cluster):
+    cluster.create(build_large_revision("deployed", TOO_LARGE["bytes"]()))
+    lose_member_of_release(cluster, "key")
+    assert cluster.undo("shop/key", dry_run=True) == 0
+    assert "Not checked: secrets shop/sh.helm.release.v1.web.v1 holds" in cluster.shown
+
+
 def test_job_in_a_manifest_gets_only_a_warning(cluster):
     manifest = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}}"
     delete(cluster, cluster.create(build_helm_record(1, "uninstalling", manifest=manifest)))
     assert cluster.undo(**PRUNE) == 0
     assert "Warning: there is no jobs.batch shop/migrate" in cluster.shown
-    assert "rollback" not in cluster.shown
+    assert REDEPLOY not in cluster.shown
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,11 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.plan.helm import parse_revision_name
+from countersign.features.undo.cli.plan.helm_storage import (
+    ReleaseTooLargeError,
+    list_manifest,
+    parse_revision_name,
+)
 from countersign.features.undo.cli.plan.needs import (
     Need,
     Relation,
@@ -31,6 +35,8 @@ SLICES: Final = ObjectLocation("discovery.k8s.io", "v1", "endpointslices", "", "
 class UnmetNeeds(NamedTuple):
     absent: Sequence[Need] = ()
     unreadable: Sequence[Need] = ()
+    too_large: Sequence[ObjectLocation] = ()
+    """The Helm revisions whose manifests were not checked, because they exceed the limits."""
 
     @property
     def is_anything_missing(self) -> bool:
@@ -51,35 +57,54 @@ def find_unmet_needs(
         if is_member and step.deletions and get_resulting_object(step) and not is_disk_alone(step):
             members[step.release].append(step.place)
     unreadable = []
+    too_large = [step.place for step in steps[start:] if _is_too_large_revision(step)]
     for release, places in members.items():
         namespace, _, name = release.partition("/")
         first = ObjectLocation("", "v1", "secrets", namespace, f"sh.helm.release.v1.{name}.v1")
         try:
-            for place, record in _read_current_record(cluster, first):
-                needs += list_needs_of_members(places, place, record, kinds)
+            current = _read_current_revision(cluster, first)
         except KubectlError:
-            records = first._replace(name=f"sh.helm.release.v1.{name}.*")
-            unreadable.append(Need(records, places[0], Relation.RELEASE))
+            revisions = first._replace(name=f"sh.helm.release.v1.{name}.*")
+            unreadable.append(Need(revisions, places[0], Relation.RELEASE))
+            continue
+        for place, revision in current:
+            try:
+                needs += list_needs_of_members(places, place, revision, kinds)
+            except ReleaseTooLargeError:
+                too_large.append(place)
     unmet = check_needs(cluster, needs, steps)
-    return unmet._replace(unreadable=[*unmet.unreadable, *unreadable])
+    return UnmetNeeds(unmet.absent, [*unmet.unreadable, *unreadable], sorted(set(too_large)))
 
 
-def _read_current_record(
+def _is_too_large_revision(step: UndoStep) -> bool:
+    """An `uninstalling` revision counts too, since it keeps that status if it cannot be read."""
+    document = get_resulting_object(step)
+    status = get_string(document, "metadata", "labels", "status")
+    if status not in ("deployed", "uninstalling") or not parse_revision_name(step.place)[1]:
+        return False
+    try:
+        list_manifest(step.place, document)
+    except ReleaseTooLargeError:
+        return True
+    return False
+
+
+def _read_current_revision(
     cluster: KubectlClient, first: ObjectLocation
 ) -> list[tuple[ObjectLocation, JsonObject]]:
-    """The latest revision that is deployed, or was uninstalled with `--keep-history`, if any.
+    """Returns the latest revision that is deployed or was uninstalled with `--keep-history`, if any.
 
-    `first` is where the release's first record would be. Raises KubectlError.
+    `first` is where the release's first revision would be. Raises KubectlError.
     """
     release = parse_revision_name(first)[0]
     if not (release and first.namespace and is_valid_place(first)):
         return []
     selector = f"owner=helm,name={release.partition('/')[2]},status in (deployed,uninstalled)"
     found = []
-    for record in list_all_pages(cluster, first.collection_path, selector):
-        place = first._replace(name=get_name(record))
+    for revision in list_all_pages(cluster, first.collection_path, selector):
+        place = first._replace(name=get_name(revision))
         if parse_revision_name(place)[0] == release:
-            found.append((place, record))
+            found.append((place, revision))
     return sorted(found, key=lambda pair: parse_revision_name(pair[0]))[-1:]
 
 

@@ -1,25 +1,24 @@
-"""Keeps Helm's release records consistent with the objects that `undo` restores.
+"""Keeps the revisions of Helm's releases consistent with the objects that `undo` restores.
 
-An agent can name and annotate objects as Helm does. So a record counts only by its type and
-contents, and even a real one never makes `undo` delete a kind that may hold data.
+An agent can name and annotate objects as Helm does. So a Secret or ConfigMap counts as a revision
+only by its type and contents, and even a real one never makes `undo` delete a kind that may hold
+data.
 """
 
-import base64
-import re
-import zlib
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 
+from countersign.features.undo.cli.plan.helm_storage import (
+    ReleaseTooLargeError,
+    encode_release,
+    holds_revision,
+    parse_revision_name,
+    unpack_release,
+)
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.history.entry import (
-    CREATE,
-    UPDATE,
-    HistoryEntry,
-    ObjectLocation,
-    compress_body,
-)
+from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
 from countersign.kube.document import (
@@ -30,46 +29,9 @@ from countersign.kube.document import (
     get_name,
     get_string,
     get_uid,
-    parse_json,
 )
 
-# Helm limits a release's name to 53 characters.
-_RECORD_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
-_SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret, not a password
-_MAX_RELEASE_BYTES: Final = 64 * 1024 * 1024
 _STORAGE_GROUPS: Final = ("snapshot.storage.k8s.io", "objectstorage.k8s.io")
-
-
-def parse_revision_name(place: ObjectLocation) -> tuple[str, int]:
-    """Return the release, as NAMESPACE/NAME, and the revision of a record at this place.
-
-    Return ("", 0) if Helm would store no record there.
-    """
-    found = re.fullmatch(_RECORD_NAME, place.name)
-    if not found or place.qualified_resource not in ("secrets", "configmaps"):
-        return "", 0
-    return f"{place.namespace}/{found[1]}", int(found[2])
-
-
-def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
-    """Whether the Secret or ConfigMap holds the revision that its name says."""
-    release = unpack_release(place, document)
-    return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
-
-
-def unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
-    """Empty if the object holds none."""
-    is_secret = place.resource == "secrets"
-    if is_secret and get_string(document, "type") != _SECRET_TYPE:
-        return {}
-    try:
-        packed = base64.b64decode(get_string(document, "data", "release"))
-        if is_secret:
-            packed = base64.b64decode(packed)
-        unpacked = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(packed, _MAX_RELEASE_BYTES)
-        return get_mapping(parse_json(unpacked))
-    except (ValueError, zlib.error):
-        return {}
 
 
 def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[RecordedChange]:
@@ -78,48 +40,50 @@ def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[Reco
     `recordDeletions: Always` records no updates, so the old status is inferred: an earlier revision
     stays `deployed` only if the last one has failed.
     """
-    statuses = {
-        index: get_string(each.body, "object", "metadata", "labels", "status")
-        for index, each in enumerate(changes)
-        if each.entry.always and each.selected and parse_revision_name(each.entry.place)[1]
-    }
-    releases = {index: parse_revision_name(changes[index].entry.place)[0] for index in statuses}
-    failed = {releases[index] for index, status in statuses.items() if status == "deployed"}
+    statuses = {}
+    still_deployed = set()
+    for index, change in enumerate(changes):
+        release, revision = parse_revision_name(change.entry.place)
+        if revision and change.entry.always and change.selected:
+            statuses[index] = get_string(change.body, "object", "metadata", "labels", "status")
+            if statuses[index] == "deployed":
+                still_deployed.add(release)
     rewound = list(changes)
     for index, status in statuses.items():
         if status == "uninstalling":
-            old_status = "failed" if releases[index] in failed else "deployed"
+            release, _ = parse_revision_name(changes[index].entry.place)
+            old_status = "failed" if release in still_deployed else "deployed"
             rewound[index] = _set_status(changes[index], old_status)
     return rewound
 
 
 def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
     place = deletion.entry.place
-    record = copy_json(deletion.body["object"])
-    release = unpack_release(place, record)
+    stored = copy_json(deletion.body["object"])
+    try:
+        release = unpack_release(place, stored)
+    except ReleaseTooLargeError:  # It returns as it was deleted, and is named as not checked.
+        return deletion
     if not release:
         return deletion
     info = {**get_mapping(release, "info"), "status": status, "description": "Restored by undo"}
     info.pop("deleted", None)
-    packed = base64.b64encode(compress_body({**release, "info": info}))
-    if place.resource == "secrets":
-        packed = base64.b64encode(packed)
-    record["data"]["release"] = packed.decode()
-    record["metadata"]["labels"]["status"] = status
-    return deletion._replace(body={"object": record})
+    stored["data"]["release"] = encode_release(place, {**release, "info": info})
+    stored["metadata"]["labels"]["status"] = status
+    return deletion._replace(body={"object": stored})
 
 
 def identify_release(step: UndoStep) -> UndoStep:
-    """The step with its `release` and `revision`, if its object belongs to Helm.
+    """Sets the step's `release` and `revision`, if its object belongs to Helm.
 
-    A record that cannot be read, or is gone without a copy, counts by its name. Such a record can
-    make `undo` skip a release, but never delete anything.
+    A revision that cannot be read, or is gone without a copy, counts by its name. It can make
+    `undo` skip a release, but never delete anything.
     """
     release, revision = parse_revision_name(step.place)
     if revision:
-        copies = [get_mapping(each.body, "object") for each in step.changes]
+        copies = [get_mapping(change.body, "object") for change in step.changes]
         known = next(filter(None, [step.live, *copies]), None)
-        if known is None or holds_revision(step.place, known):
+        if known is None or _is_revision(step.place, known, if_too_large=False):
             return step._replace(release=release, revision=revision)
     for document in (step.live, step.wanted):
         annotations = get_mapping(document, "metadata", "annotations")
@@ -129,44 +93,51 @@ def identify_release(step: UndoStep) -> UndoStep:
     return step
 
 
-def find_helm_upgrades(
-    record_changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
-) -> Iterator[tuple[ObjectLocation, set[str]]]:
-    """Yield the record of each upgrade in `record_changes`.
+def _is_revision(place: ObjectLocation, document: JsonObject, *, if_too_large: bool) -> bool:
+    """`if_too_large` is the answer with which the caller deletes less."""
+    try:
+        return holds_revision(place, document)
+    except ReleaseTooLargeError:
+        return if_too_large
 
-    With each record come the names of the `entries` that the same user caused during the upgrade.
-    """
-    for change in record_changes:
-        made = change.entry
-        if made.operation != CREATE or parse_revision_name(made.place)[1] <= 1:
-            continue
-        end = _find_end_of_upgrade(made, record_changes)
-        during = {
-            each.name
-            for each in entries
-            if each.username == made.username and made.at <= each.at <= (end or each.at)
-        }
-        yield made.place, during
+
+class HelmUpgrade(NamedTuple):
+    creation: HistoryEntry
+    """The creation of its revision, with which it began."""
+    end: datetime | None
+    """It is None if the history does not show the end."""
+
+    def includes(self, entry: HistoryEntry) -> bool:
+        """Whether the same user made this change during the upgrade."""
+        if entry.username != self.creation.username or entry.at < self.creation.at:
+            return False
+        return self.end is None or entry.at <= self.end
+
+
+def find_helm_upgrades(revision_changes: Sequence[RecordedChange]) -> Iterator[HelmUpgrade]:
+    for change in revision_changes:
+        entry = change.entry
+        if entry.operation == CREATE and parse_revision_name(entry.place)[1] > 1:
+            yield HelmUpgrade(entry, _find_end_of_upgrade(entry, revision_changes))
 
 
 def _find_end_of_upgrade(
-    made: HistoryEntry, record_changes: Sequence[RecordedChange]
+    creation: HistoryEntry, revision_changes: Sequence[RecordedChange]
 ) -> datetime | None:
-    """Return when the upgrade that created a record ended, or None if the history does not show it.
+    """Helm creates a revision as pending, and updates it before each hook.
 
-    Helm creates the record as pending, and updates it before each hook. The upgrade ends with the
-    update that changes its status. Without such an update, it ends with the last update whose
-    contents are unknown, or else just before the release's next record is created.
+    The upgrade ends with the update that changes that status. Without such an update, it ends with
+    the last update whose contents are unknown, or else just before the next revision is created.
     """
-    release = parse_revision_name(made.place)[0]
+    release = parse_revision_name(creation.place)[0]
     updates: list[datetime] = []
-    for change in sorted(record_changes, key=lambda each: each.entry.at):
+    for change in sorted(revision_changes, key=lambda change: change.entry.at):
         entry = change.entry
-        if entry.at <= made.at or parse_revision_name(entry.place)[0] != release:
+        if entry.at <= creation.at or parse_revision_name(entry.place)[0] != release:
             continue
         if entry.operation == CREATE:
             return max(updates, default=entry.at - datetime.resolution)
-        if entry.operation == UPDATE and entry.uid == made.uid:
+        if entry.operation == UPDATE and entry.uid == creation.uid:
             if any(map(_leaves_pending, get_list(change.body, "fields"))):
                 return entry.at
             if entry.lost:  # Any of the updates whose contents are unknown may be the last.
@@ -180,47 +151,46 @@ def _leaves_pending(field: JsonObject) -> bool:
 
 
 def select_new_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
-    """The steps for the release records that the selected changes created."""
+    """Returns the steps for the revisions that the selected changes created."""
     return [
-        each
-        for each in steps
-        if each.revision and each.changes and each.changes[0].entry.operation == CREATE
+        step
+        for step in steps
+        if step.revision and step.changes and step.changes[0].entry.operation == CREATE
     ]
 
 
 def adjust_steps_for_release(
-    steps: Sequence[UndoStep], record: UndoStep, live_records: Sequence[JsonObject] | None
+    steps: Sequence[UndoStep], release: str, live_revisions: Sequence[JsonObject] | None
 ) -> list[UndoStep]:
-    """Adjust the steps of the release to which the new `record` belongs.
+    """Adjusts the steps of a release of which the selected changes have created a revision.
 
-    `live_records` are the objects with the labels of its records, or None if they cannot be read.
+    `live_revisions` are the objects with the labels of its revisions, or None if they cannot be read.
     """
-    own = [each for each in select_new_revisions(steps) if each.release == record.release]
-    first = min(each.revision for each in own)
-    namespace, _, name = record.release.partition("/")
-    rollback = StepCause.NEEDS_ROLLBACK.of(name, str(first - 1), namespace)
-    if first > 1 and live_records is None:
-        return _skip_release(steps, record.release, StepCause.RELEASE_UNREADABLE.of(name), rollback)
-    if _has_later_revision(own, live_records or ()):
+    own = [step for step in select_new_revisions(steps) if step.release == release]
+    first = min(step.revision for step in own)
+    name = release.partition("/")[2]
+    redeploy = StepCause.LEFT_TO_OWNER.of(str(first))
+    if first > 1 and live_revisions is None:
+        return _skip_release(steps, release, StepCause.RELEASE_UNREADABLE.of(name), redeploy)
+    if _has_later_revision(own, live_revisions or ()):
         why = StepCause.LATER_REVISION.of(name)
         if first == 1:
-            return _skip_writes_to_releases(steps, {record.release}, why)
-        return _skip_release(steps, record.release, why, rollback)
-    if first == 1 or not any(each.live for each in own):
+            return _skip_writes_to_releases(steps, {release}, why)
+        return _skip_release(steps, release, why, redeploy)
+    if first == 1 or not any(step.live for step in own):
         return list(steps)
-    return [
-        _plan_deletion_if_new(each) if each.release == record.release else each for each in steps
-    ]
+    return [_plan_deletion_if_new(step) if step.release == release else step for step in steps]
 
 
-def _has_later_revision(own: Sequence[UndoStep], live_records: Iterable[JsonObject]) -> bool:
-    uids = {each.changes[0].entry.uid for each in own}
-    first = min(each.revision for each in own)
-    for document in live_records:
+def _has_later_revision(own: Sequence[UndoStep], live_revisions: Iterable[JsonObject]) -> bool:
+    uids = {step.changes[0].entry.uid for step in own}
+    first = min(step.revision for step in own)
+    for document in live_revisions:
         place = own[0].place._replace(name=get_name(document))
         release, revision = parse_revision_name(place)
-        is_later = release == own[0].release and revision > first
-        if is_later and get_uid(document) not in uids and holds_revision(place, document):
+        if release != own[0].release or revision <= first or get_uid(document) in uids:
+            continue
+        if _is_revision(place, document, if_too_large=True):
             return True
     return False
 

@@ -4,11 +4,16 @@ A rule looks at one object, and names others. It does not know whether they exis
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from enum import Enum, auto
 from typing import Final, NamedTuple, Protocol
 
-from countersign.features.undo.cli.plan.helm import parse_revision_name, unpack_release
-from countersign.features.undo.cli.plan.helm_manifest import Reference, parse_manifest
+from countersign.features.undo.cli.plan.helm_storage import (
+    Reference,
+    ReleaseTooLargeError,
+    list_manifest,
+    parse_revision_name,
+)
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.history.entry import ObjectLocation
@@ -39,8 +44,8 @@ class Need(NamedTuple):
     relation: Relation
     is_required: bool = True
     """If not, its absence gets only a warning."""
-    record: ObjectLocation | None = None
-    """The record whose manifest lists it, if `needed_by` is another object of that release."""
+    revision: ObjectLocation | None = None
+    """The Helm revision whose manifest lists it, if `needed_by` is another object of that release."""
 
 
 class Kinds(Protocol):
@@ -130,15 +135,16 @@ def _list_owners(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _
         yield _locate_reference(place, reference, kinds)
 
 
-def _list_objects_of_release(place: ObjectLocation, record: JsonObject, kinds: Kinds) -> _Found:
+def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Found:
     """The objects of a revision that is not deployed may have gone on purpose, or never existed."""
-    is_deployed = get_string(record, "metadata", "labels", "status") == "deployed"
+    is_deployed = get_string(revision, "metadata", "labels", "status") == "deployed"
     if is_deployed and parse_revision_name(place)[1]:
-        yield from _list_manifest(place, record, kinds)
+        with suppress(ReleaseTooLargeError):  # absent.py names it as not checked.
+            yield from _list_manifest(place, revision, kinds)
 
 
-def _list_manifest(place: ObjectLocation, record: JsonObject, kinds: Kinds) -> _Found:
-    for reference in parse_manifest(get_string(unpack_release(place, record), "manifest")):
+def _list_manifest(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Found:
+    for reference in list_manifest(place, revision):
         yield _locate_reference(place, reference, kinds)
 
 
@@ -176,13 +182,14 @@ def list_needs(step: UndoStep, kinds: Kinds) -> list[Need]:
 
 
 def list_needs_of_members(
-    members: Sequence[ObjectLocation], place: ObjectLocation, record: JsonObject, kinds: Kinds
+    members: Sequence[ObjectLocation], place: ObjectLocation, revision: JsonObject, kinds: Kinds
 ) -> list[Need]:
-    """What restored objects need of a release whose `record` has stayed in the cluster at `place`.
+    """What restored objects need of a release whose `revision` has stayed in the cluster at `place`.
 
     An object that the manifest does not list has left the release, and needs nothing of it.
+    Raises ReleaseTooLargeError.
     """
-    listed = dict(_list_manifest(place, record, kinds))
+    listed = dict(_list_manifest(place, revision, kinds))
     names = {needed.display_name for needed in listed}
     member = next((member for member in members if member.display_name in names), None)
     if member is None:

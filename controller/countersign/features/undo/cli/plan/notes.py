@@ -64,13 +64,11 @@ class StepCause(Enum):
     # Helm
     NEW_IN_RELEASE = "it is new in the Helm release {}"
     NEW_IN_RELEASE_WITH_DATA = "it is new, but may hold data. To delete it, add --created"
-    RELEASE_UNREADABLE = "the records of the Helm release {} cannot be read"
+    RELEASE_UNREADABLE = "the revisions of the Helm release {} cannot be read"
     LATER_REVISION = (
         "the Helm release {} has a later revision, which is not among the selected changes"
     )
-    NEEDS_ROLLBACK = (
-        "ask somebody with Helm access to that namespace to run: helm rollback {} {} -n {}"
-    )
+    LEFT_TO_OWNER = "revision {} is not reverted. Ask the release's owner to deploy the right version with their own permissions, because Helm acts on stored revisions that the namespace's users can write"
     REINSTALLED = (
         "its Helm release has been installed again. To save and replace that release, add --replace"
     )

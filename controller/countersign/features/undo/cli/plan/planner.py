@@ -12,11 +12,11 @@ from countersign.features.undo.cli.plan.helm import (
     adjust_steps_for_release,
     find_helm_upgrades,
     identify_release,
-    parse_revision_name,
     rewind_uninstalled_revisions,
     select_new_revisions,
     skip_reinstalled_releases,
 )
+from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
 from countersign.features.undo.cli.plan.needs import Need
 from countersign.features.undo.cli.plan.notes import StepCause
@@ -93,7 +93,9 @@ def _plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Und
     steps = plan_undo(changes, *live, created=options.created, replace=options.replace)
     steps = list(map(identify_release, steps))
     for record in {each.release: each for each in select_new_revisions(steps)}.values():
-        steps = adjust_steps_for_release(steps, record, _list_release_records(cluster, record))
+        steps = adjust_steps_for_release(
+            steps, record.release, _list_release_records(cluster, record)
+        )
     steps = skip_reinstalled_releases(steps)
     find_owners = cache(partial(find_owners_of_claims, cluster))
     for index, step in enumerate(steps):
@@ -138,7 +140,9 @@ def _widen_to_helm_upgrades(context: Context, steps: Sequence[UndoStep]) -> list
     names = set[str]().union(*selected.values())
     records = set()
     more = set()
-    for record, during in find_helm_upgrades(record_changes, entries):
+    for upgrade in find_helm_upgrades(record_changes):
+        record = upgrade.creation.place
+        during = {entry.name for entry in entries if upgrade.includes(entry)}
         if not during.isdisjoint(selected[parse_revision_name(record)[0]]):
             records.add(record)
             more |= during - names

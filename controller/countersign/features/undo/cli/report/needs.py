@@ -7,7 +7,7 @@ from typing import Final
 from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds
-from countersign.features.undo.cli.plan.helm import parse_revision_name
+from countersign.features.undo.cli.plan.helm_storage import LIMITS, parse_revision_name
 from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.verify.needs import find_copies
 from countersign.features.undo.history.entry import ObjectLocation
@@ -28,7 +28,7 @@ def describe_unmet_needs(context: Context, unmet: UnmetNeeds) -> list[str]:
     by_release: defaultdict[ObjectLocation, list[Need]] = defaultdict(list)
     for need in unmet.absent:
         if need.relation is Relation.RELEASE:
-            by_release[need.record or need.needed_by].append(need)
+            by_release[need.revision or need.needed_by].append(need)
     lines: list[str] = []
     by_helm = set()
     for record, needs in by_release.items():
@@ -41,22 +41,20 @@ def describe_unmet_needs(context: Context, unmet: UnmetNeeds) -> list[str]:
         lines.append(
             f"Warning: the restored objects need these, which undo could not read with your credentials: {names}. Ask a cluster administrator to check that they exist."
         )
+    for place in unmet.too_large:
+        lines.append(
+            f"Not checked: {place.display_name} holds a Helm release of more than {LIMITS}. Ask the release's owner to check its status, and that all its objects exist."
+        )
     return lines
 
 
 def _describe_release(record: ObjectLocation, needs: Sequence[Need]) -> Iterator[str]:
-    """Helm creates what is absent when it rolls back, also to the current revision."""
-    release, revision = parse_revision_name(record)
-    name = release.partition("/")[2]
+    release, _ = parse_revision_name(record)
     for need in needs:
         yield f"{_get_heading([need])} {need.place.display_name}, which the Helm release {release} lists."
     if not any(need.is_required for need in needs):
         return
-    helm = "helm"
-    if record.resource == "configmaps":
-        helm = "HELM_DRIVER=configmap helm"
-    yield f"Helm can create them again, with your permissions. First review what it would create with `{helm} get manifest {name} -n {record.namespace}`, then run:"
-    yield f"  {helm} rollback {name} {revision} -n {record.namespace}"
+    yield f"Ask the owner of the release {release} to deploy it again with their own permissions. Do not repair it with yours, because Helm acts on stored revisions that the namespace's users can write."
 
 
 def _describe_objects(needs: Sequence[Need], copies: Mapping[Need, str]) -> Iterator[str]:

@@ -25,7 +25,9 @@ def verify_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeed
             break
         time.sleep(_POLL_SECONDS)
         again = check_needs(cluster, unmet.absent, ())
-        unmet = UnmetNeeds(again.absent, [*unmet.unreadable, *again.unreadable])
+        unmet = unmet._replace(
+            absent=again.absent, unreadable=[*unmet.unreadable, *again.unreadable]
+        )
     return unmet
 
 

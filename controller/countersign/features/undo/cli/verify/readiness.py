@@ -118,7 +118,7 @@ def _name_suspended_jobs(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
     namespace, _, name = min(names).partition("/")
     terminal.print_line(
         f"These Jobs are suspended, so that they do not run again, and are not awaited: {format_truncated_list(sorted(names), _MAX_LISTED)}. "
-        "`helm upgrade --wait` can time out on a suspended Job of its release. "
+        "A Helm upgrade that waits can time out on a suspended Job of its release. "
         f"""To run one again: kubectl -n {namespace} patch job {name} -p '{{"spec":{{"suspend":false}}}}'"""
     )
 

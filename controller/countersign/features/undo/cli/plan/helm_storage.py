@@ -1,0 +1,171 @@
+"""Reads the Secret or ConfigMap in which Helm stores one revision of a release.
+
+Whoever may write Secrets in the release's namespace can write it. So `undo` takes only names from
+its manifest, and never an object's contents. A Secret of 80 KiB can inflate to gigabytes of
+objects, so every stage of reading it has a limit.
+"""
+
+import base64
+import re
+import zlib
+from contextlib import suppress
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from countersign.features.undo.history.entry import ObjectLocation, compress_body
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, parse_json
+
+# Helm limits a release's name to 53 characters.
+_REVISION_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
+_SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret, not a password
+_MAX_BYTES: Final = 32 * 2**20
+_MAX_VALUES: Final = 1_000_000
+"""The limit on the values of the release's JSON, and on the keys and values of its manifest."""
+_MAX_OBJECTS: Final = 5000
+_MAX_DEPTH: Final = 200
+_NULLS: Final = ("~", "null", "Null", "NULL")
+LIMITS: Final = f"{_MAX_BYTES // 2**20} MiB, {_MAX_VALUES:,} values or {_MAX_OBJECTS:,} objects"
+
+
+class ReleaseTooLargeError(Exception):
+    """A revision exceeds one of the `LIMITS`, so nothing is known about its contents."""
+
+
+class Reference(NamedTuple):
+    """An object as manifests and ownerReferences name it. `namespace` is "" if they name none."""
+
+    api_version: str
+    kind: str
+    namespace: str
+    name: str
+
+
+def parse_revision_name(place: ObjectLocation) -> tuple[str, int]:
+    """Returns the release, as NAMESPACE/NAME, and the revision that Helm would store at this place.
+
+    It returns ("", 0) if Helm would store nothing there.
+    """
+    found = re.fullmatch(_REVISION_NAME, place.name)
+    if not found or place.qualified_resource not in ("secrets", "configmaps"):
+        return "", 0
+    return f"{place.namespace}/{found[1]}", int(found[2])
+
+
+def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
+    """Whether the object holds the revision that its name says. Raises ReleaseTooLargeError."""
+    release = unpack_release(place, document)
+    return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
+
+
+def unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
+    """The result is empty if the object holds no release. Raises ReleaseTooLargeError."""
+    return _inflate(_decode(place, document))
+
+
+def encode_release(place: ObjectLocation, release: JsonObject) -> str:
+    """Returns the value of `data.release` for the object at this place."""
+    encoded = base64.b64encode(compress_body(release))
+    if place.resource == "secrets":
+        encoded = base64.b64encode(encoded)
+    return encoded.decode()
+
+
+def list_manifest(place: ObjectLocation, document: JsonObject) -> list[Reference]:
+    """Returns the objects that the revision's manifest lists. Raises ReleaseTooLargeError."""
+    references = _list_manifest_once(_decode(place, document))
+    if references is None:
+        raise ReleaseTooLargeError
+    return references
+
+
+@lru_cache(maxsize=32)
+def _list_manifest_once(compressed: bytes) -> list[Reference] | None:
+    """It returns None for a release that is too large, because the cache keeps no exceptions."""
+    try:
+        return parse_manifest(get_string(_inflate(compressed), "manifest"))
+    except ReleaseTooLargeError:
+        return None
+
+
+def _decode(place: ObjectLocation, document: JsonObject) -> bytes:
+    is_secret = place.resource == "secrets"
+    if is_secret and get_string(document, "type") != _SECRET_TYPE:
+        return b""
+    try:
+        compressed = base64.b64decode(get_string(document, "data", "release"))
+        if is_secret:
+            compressed = base64.b64decode(compressed)
+    except ValueError:
+        return b""
+    return compressed
+
+
+def _inflate(compressed: bytes) -> JsonObject:
+    try:
+        text = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(compressed, _MAX_BYTES + 1)
+        # Each value but the first follows one of these characters.
+        values = text.count(b",") + text.count(b"[") + text.count(b"{")
+        if len(text) > _MAX_BYTES or values > _MAX_VALUES:
+            raise ReleaseTooLargeError
+        return get_mapping(parse_json(text))
+    except (ValueError, zlib.error):
+        return {}
+
+
+def parse_manifest(manifest: str) -> list[Reference]:
+    """Raises ReleaseTooLargeError."""
+    references = []
+    for document in _load_documents(manifest):
+        items = [document]
+        if get_string(document, "kind").endswith("List"):
+            items += get_list(document, "items")
+        for item in items:
+            namespace = get_string(item, "metadata", "namespace")
+            if namespace in _NULLS:
+                namespace = ""
+            api_version = get_string(item, "apiVersion")
+            kind = get_string(item, "kind")
+            name = get_string(item, "metadata", "name")
+            if api_version and kind and name:
+                references.append(Reference(api_version, kind, namespace, name))
+    if len(references) > _MAX_OBJECTS:
+        raise ReleaseTooLargeError
+    return references
+
+
+def _load_documents(manifest: str) -> list[object]:
+    """Every scalar becomes a string. It stops at an error, for which Helm would have failed too.
+
+    PyYAML's loaders would not do: they reject documents that Helm accepts, such as one that defines
+    an anchor twice, and deep nesting crashes the fast ones.
+    """
+    import yaml  # noqa: PLC0415  # Imported lazily for a fast start
+
+    documents: list[object] = []
+    stack = [documents]
+    anchors: dict[str | None, str] = {}
+    loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
+    with suppress(yaml.YAMLError, UnicodeError):
+        for count, event in enumerate(yaml.parse(manifest, loader)):
+            if count > _MAX_VALUES:
+                raise ReleaseTooLargeError
+            match event:
+                case yaml.CollectionStartEvent() if len(stack) > _MAX_DEPTH:
+                    break
+                case yaml.CollectionStartEvent():
+                    stack.append([])
+                case yaml.ScalarEvent():
+                    anchors[event.anchor] = event.value
+                    stack[-1].append(event.value)
+                case yaml.AliasEvent():
+                    stack[-1].append(anchors.get(event.anchor))
+                case yaml.SequenceEndEvent():
+                    items = stack.pop()
+                    stack[-1].append(items)
+                case yaml.MappingEndEvent():
+                    items = stack.pop()
+                    pairs = zip(items[::2], items[1::2], strict=True)
+                    stack[-1].append({key: value for key, value in pairs if isinstance(key, str)})
+                case _:  # the start or the end of a document
+                    pass
+    return documents
