@@ -10,11 +10,12 @@ import yaml
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.changes import UNDO_VALUES, show_changes
+from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.history import HistoryFilter, add_history_filter_flags
+from countersign.features.undo.cli.read.history import HistoryFilter
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import diff_fields

@@ -13,6 +13,7 @@ from countersign.cli.output import add_output_flag, print_document
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
 from countersign.features.undo.cli.dialog import explain_permission_errors
+from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.history_health import read_history_write_error
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.objects import plan_undo
@@ -20,7 +21,6 @@ from countersign.features.undo.cli.read.history import (
     ADMINISTRATOR_HINT,
     HistoryFilter,
     HistoryStore,
-    add_history_filter_flags,
 )
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry

@@ -11,7 +11,8 @@ from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.dialog import explain_permission_errors
-from countersign.features.undo.cli.read.history import HistoryFilter, add_history_filter_flags
+from countersign.features.undo.cli.filter_flags import add_history_filter_flags
+from countersign.features.undo.cli.read.history import HistoryFilter
 from countersign.features.undo.cli.report.listing import print_restorable_deletions
 from countersign.kube import durations
 from countersign.kube.clock import SystemClock

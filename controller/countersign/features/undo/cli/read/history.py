@@ -1,6 +1,5 @@
 """Reads the change history with the caller's own permissions."""
 
-import argparse
 import re
 from collections import Counter
 from collections.abc import Sequence
@@ -9,7 +8,6 @@ from typing import Final, NamedTuple
 
 from countersign.api.history import NAME, get_history_namespace
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_HISTORY
-from countersign.cli.arguments import parse_since_argument
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.read.live import get_object_or_empty, list_all_pages
@@ -127,49 +125,6 @@ def is_name_of_object(name: str, location: ObjectLocation) -> bool:
         and group in ("", location.group)
         and location.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
     )
-
-
-def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--by",
-        default="",
-        metavar="AGENT",
-        help="select only changes by this agent or username",
-    )
-    parser.add_argument(
-        "--since",
-        type=_parse_since_argument,
-        metavar="TIME",
-        help="select only changes newer than a duration such as 2h, or a local time such as 2026-12-24T18:00",
-    )
-    parser.add_argument(
-        "-n",
-        "--namespace",
-        default="",
-        type=_parse_namespace_argument,
-        help="select only changes in this namespace",
-    )
-
-
-def _parse_namespace_argument(value: str) -> str:
-    if not re.fullmatch(_NAMESPACE_OR_NONE, value.lower()):
-        raise argparse.ArgumentTypeError(
-            f"{value!a} is not a valid namespace name: give one name, such as shop"
-        )
-    return value.lower()
-
-
-def _parse_since_argument(value: str) -> datetime:
-    try:
-        return (
-            datetime.fromisoformat(value.upper().replace(" UTC", "Z")).astimezone()
-            if "-" in value[1:]
-            else parse_since_argument(value.lower())
-        )
-    except (ValueError, OverflowError, argparse.ArgumentTypeError):
-        raise argparse.ArgumentTypeError(
-            f"{value!a} is not a duration or a time: use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
-        ) from None
 
 
 class HistoryStore:

@@ -1,0 +1,74 @@
+"""The flags with which `changes` and `undo` filter the history."""
+
+import argparse
+import re
+from datetime import datetime
+from typing import Final
+
+from countersign.cli.arguments import parse_since_argument
+
+_NAMESPACE_OR_NONE: Final = "([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?"
+# `fromisoformat` accepts far more. It reads 18.30 as a fraction of a second after 18:00, 18-15 as
+# 18:00 in a distant time zone, and 2026-12-24+01:00 as one o'clock.
+_DAY: Final = "[0-9]{4}-([0-9]{2}-[0-9]{2}|W[0-9]{2}(-[1-7])?)"
+_ZONE_HOURS: Final = "[-+](0[0-9]|1[0-4])"
+_ZONE: Final = f"Z|{_ZONE_HOURS}:?(00|30|45)"
+_CLOCK: Final = (
+    f"[0-9]{{2}}(:?[0-9]{{2}})?( ?({_ZONE}))?"
+    f"|[0-9]{{2}}:?[0-9]{{2}}:?[0-9]{{2}}([.,][0-9]+)?( ?({_ZONE}|{_ZONE_HOURS}))?"
+)
+_TIME: Final = f"{_DAY}([T_ ]({_CLOCK}))?"
+
+
+def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--by",
+        default="",
+        metavar="AGENT",
+        help="select only changes by this agent or username",
+    )
+    parser.add_argument(
+        "--since",
+        type=_parse_since_argument,
+        metavar="TIME",
+        help="select only changes newer than a duration such as 2h, or a local time such as 2026-12-24T18:00",
+    )
+    parser.add_argument(
+        "-n",
+        "--namespace",
+        default="",
+        type=_parse_namespace_argument,
+        help="select only changes in this namespace",
+    )
+
+
+def _parse_namespace_argument(value: str) -> str:
+    if not re.fullmatch(_NAMESPACE_OR_NONE, value.lower()):
+        raise argparse.ArgumentTypeError(
+            f"{value!a} is not a valid namespace name: give one name, such as shop"
+        )
+    return value.lower()
+
+
+def _parse_since_argument(value: str) -> datetime:
+    try:
+        if "-" not in value[1:]:
+            return parse_since_argument(value.lower())
+        written = _parse_time(value.upper().replace(" UTC", "Z"))
+        time = written.astimezone()
+    except (ValueError, OverflowError, argparse.ArgumentTypeError):
+        raise argparse.ArgumentTypeError(
+            f"{value!a} is not a duration or a time: use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
+        ) from None
+    if written.tzinfo is None and time.replace(tzinfo=None) != written:
+        raise argparse.ArgumentTypeError(
+            f"{value!a} does not exist in your time zone, because the clocks changed then: add a zone, as in 2026-12-24T18:00Z"
+        )
+    return time
+
+
+def _parse_time(text: str) -> datetime:
+    """Raises ValueError for anything that could be meant as another time."""
+    if not re.fullmatch(_TIME, text):
+        raise ValueError(text)
+    return datetime.fromisoformat(text)
