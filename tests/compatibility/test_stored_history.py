@@ -9,9 +9,11 @@ import pytest
 
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.history import LABEL_FINISHED, HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import EVERYTHING
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import list_deletion_records
-from countersign.features.undo.cli.select.deletions import load_changes
+from countersign.features.undo.cli.select.deletions import load_changes_of_record
+from countersign.features.undo.history.entry import LABEL_FINISHED
 from countersign.features.undo.history.manifests import build_restore_manifest
 from tests.compatibility._stored import SAMPLED, STORED
 from tests.compatibility.results import ROOT, run_script
@@ -46,7 +48,8 @@ def load_stored_cluster(commit, monkeypatch):
 def test_deletion_recorded_by_a_released_version_is_fully_restored(commit, monkeypatch):
     cluster = load_stored_cluster(commit, monkeypatch)
     [record] = list_deletion_records(cluster)
-    changes = load_changes(HistoryStore(cluster), record)
+    reader = HistoryReader(cluster)
+    changes = load_changes_of_record(reader, reader.read(EVERYTHING), record)
     steps = plan_undo(changes, {each.entry.place: {} for each in changes})
     assert {(each.action, *each.obstacles) for each in steps} == {(UndoAction.RESTORE,)}
     made = {each.place.name: build_restore_manifest(each.place, each.wanted) for each in steps}
@@ -62,9 +65,11 @@ def test_deletion_recorded_by_a_released_version_is_fully_restored(commit, monke
 
 def test_undo_reverts_updates_and_creations_recorded_by_an_earlier_release(monkeypatch):
     cluster = load_stored_cluster("b34ebe07", monkeypatch)
-    store, live = HistoryStore(cluster), cluster.get_objects_by_name("configmaps")
-    changes = store.load_all_changes_of_same_objects(
-        [each for each in store.list_entries(HistoryFilter()) if each.operation != "DELETE"]
+    reader, live = HistoryReader(cluster), cluster.get_objects_by_name("configmaps")
+    history = reader.read(EVERYTHING)
+    entries = history.list_ordinary_entries(EVERYTHING)
+    changes = reader.load_changes(
+        history, [entry for entry in entries if entry.operation != "DELETE"], entries
     )
     places = {each.entry.place: live[each.entry.place.name] for each in changes}
     steps = {each.place.name: each for each in plan_undo(changes, places, created=True)}
@@ -92,8 +97,9 @@ def read_data(objects, namespace):
 @pytest.mark.parametrize("commit", SAMPLED)
 def test_every_history_entry_of_a_release_opens_with_its_body(commit, monkeypatch):
     cluster = load_stored_cluster(commit, monkeypatch)
-    store = HistoryStore(cluster)
-    changes = store.load_entry_bodies(store.list_entries(HistoryFilter(), include_copies=True))
+    reader = HistoryReader(cluster)
+    history = reader.read(EVERYTHING)
+    changes = reader.load_bodies(history, history.list_stored_entries(EVERYTHING))
     stored = {
         name
         for name, each in cluster.get_objects_by_name("configmaps").items()

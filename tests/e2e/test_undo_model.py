@@ -15,7 +15,9 @@ from itertools import count
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import UndoOptions
-from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import build_scope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.run import undo_changes
 from countersign.kube.clock import SystemClock
 from tests.controlplane import waiting
@@ -82,10 +84,9 @@ class UndoModelRound:
             self.cluster.patch(user, f"{self.web}/scale", {"spec": {"replicas": 0}}).held()
 
     def is_recorded(self):
-        store = HistoryStore(Kubectl(self.flags))
-        bodies = str(
-            store.load_entry_bodies(store.list_entries(HistoryFilter(namespace=self.namespace)))
-        )
+        reader = HistoryReader(Kubectl(self.flags))
+        history = reader.read(build_scope([self.namespace]))
+        bodies = str(reader.load_bodies(history, history.list_ordinary_entries(history.scope)))
         return all(value in bodies for value in self.written)
 
     def versions(self):

@@ -1,6 +1,6 @@
 """Fills a HistoryCluster with the entries of `recordDeletions: Always`."""
 
-from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.kube.document import get_owner_uids
 from tests.features.undo.cli._history import (
     build,

@@ -16,7 +16,7 @@ from countersign.features.undo.cli.apply import journal
 from countersign.features.undo.cli.changes import show_changes
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.discard import discard_retained_data
-from countersign.features.undo.cli.read.history import HistoryFilter
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.run import undo_changes
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation, compress_body

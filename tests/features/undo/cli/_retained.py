@@ -17,7 +17,7 @@ import pytest
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli import dialog
 from countersign.features.undo.cli.context import UndoOptions
-from countersign.features.undo.cli.read.history import HistoryFilter
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.records import parse_deletion_record
 from countersign.features.undo.cli.run import undo_changes
 from countersign.kube.document import (

@@ -197,5 +197,5 @@ def test_restore_reads_the_copies_and_the_marks_once(cluster, monkeypatch):
         cluster, "send_raw_request", lambda *sent: paths.append(sent[1]) or send(*sent)
     )
     assert cluster.undo("shop") == 0
-    for part in (f"{STORE}/secrets?", "undo-finished", "countersign-operator", "limit=1&"):
+    for part in (f"{STORE}/secrets?", "undo-finished", "countersign-operator"):
         assert sum(part in path for path in paths) == 1, part

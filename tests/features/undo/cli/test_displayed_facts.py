@@ -3,7 +3,7 @@
 import pytest
 
 from countersign.features.undo.cli.report.approvers import describe_who_approved_changes
-from countersign.features.undo.cli.report.listing import describe_time_since_deletion
+from countersign.features.undo.cli.report.deletions import describe_time_since_deletion
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.kube.times import render_time
 from countersign.presentation.request_view import parse_change_request_view

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from countersign.features.undo.cli.discard import discard_retained_data
-from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from tests.features.undo.cli._retained import DISCARD, LATER, UNDONE, FakeRetentionCluster, run_undo
 
 

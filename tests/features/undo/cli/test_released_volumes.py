@@ -6,8 +6,8 @@ from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli import unretain
 from countersign.features.undo.cli.completion import list_restorable_names
 from countersign.features.undo.cli.doctor import recommend_retaining_volumes
+from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.report.listing import print_restorable_deletions
 from countersign.features.undo.cli.unretain import unretain_bound_volumes
 from countersign.features.undo.cli.verify.gaps import list_lost_data
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation

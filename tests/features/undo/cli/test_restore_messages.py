@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.features.undo.cli.report.listing import format_volume_count_and_size
+from countersign.features.undo.cli.report.deletions import format_volume_count_and_size
 from tests.features.undo.cli._retained import build_record
 
 

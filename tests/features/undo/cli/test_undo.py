@@ -10,7 +10,7 @@ import pytest
 from countersign.cli.kubectl import KubectlError
 from countersign.cli.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.dialog import explain_permission_errors
-from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.kube.document import get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time

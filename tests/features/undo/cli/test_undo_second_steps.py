@@ -4,7 +4,7 @@ allow deleting everything again.
 
 import pytest
 
-from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import LATER, FakeRetentionCluster, build_manifest, run_undo
 from tests.support.objects import HOUR, NOW

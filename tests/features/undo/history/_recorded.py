@@ -7,7 +7,8 @@ from datetime import timedelta
 from countersign.cli.kubectl import KubectlError
 from countersign.decision.request import Operation, Request
 from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import EVERYTHING
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import read_live_objects
 from countersign.http.admission_review import decode_admission_review
 from countersign.kube.document import parse_json, render_canonical_json
@@ -119,8 +120,9 @@ class HistoryHarness:
         return self.world.objects[path]
 
     def changes(self):
-        store = HistoryStore(self)
-        return store.load_entry_bodies(store.list_entries(HistoryFilter()))
+        reader = HistoryReader(self)
+        history = reader.read(EVERYTHING)
+        return reader.load_bodies(history, history.list_ordinary_entries(EVERYTHING))
 
     def steps(self, **wishes):
         changes = self.changes()

@@ -15,7 +15,7 @@ from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.history import HistoryFilter
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import diff_fields

@@ -14,7 +14,7 @@ from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT
 from countersign.decision.response import Reason
 from countersign.features.undo.cli.doctor import check_agents_reading_secret_history
 from countersign.features.undo.cli.plan.step import UndoAction
-from countersign.features.undo.cli.read.history import HistoryStore
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.history.entry import (
     HistoryEntry,
     ObjectLocation,
@@ -165,7 +165,7 @@ def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(kept, 
     prune_history(kept)
     left = {each.entry.place.name for each in kept.changes() if each.entry.operation != "CREATE"}
     assert left & {"key", "theirs", "0", "69"} == {"key", "theirs", "69"}
-    evicted = HistoryStore(kept).read_eviction_times()
+    evicted = HistoryReader(kept).read_eviction_times()
     assert {pool: list(agents) for pool, agents in evicted.items()} == {
         flood: ["kiro"],
         "namespaces": ["payments/kiro"],

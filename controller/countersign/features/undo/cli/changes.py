@@ -14,15 +14,18 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
-from countersign.features.undo.cli.history_health import read_history_write_error
+from countersign.features.undo.cli.history_health import (
+    describe_invalid_entries,
+    read_history_write_error,
+)
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.objects import plan_undo
-from countersign.features.undo.cli.read.history import (
-    ADMINISTRATOR_HINT,
-    HistoryFilter,
-    HistoryStore,
-)
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.select.advice import suggest_matching_filters
+from countersign.features.undo.cli.select.changes import match_entries
+from countersign.features.undo.cli.select.scope import read_matching_history
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.eviction import DELETIONS, UPDATES
 from countersign.features.undo.history.evidence import RecordedChange, group_changes_by_object
@@ -121,11 +124,15 @@ def show_changes(
     output_format: str = "",
 ) -> None:
     """Raises CountersignError."""
-    store = HistoryStore(cluster)
-    entries = store.select_entries(history_filter, include_always=bool(history_filter.names))
+    reader = HistoryReader(cluster)
+    history = read_matching_history(reader, history_filter)
+    scope = history.scope._replace(since=history_filter.since)
+    list_entries = history.list_entries if history_filter.names else history.list_ordinary_entries
+    evidence = list_entries(scope)
+    entries = match_entries(reader.store, history, history_filter, evidence)
     if not (history_filter.names or history_filter.namespace):
         entries = [each for each in entries if each.author]
-    changes = store.load_all_changes_of_same_objects(entries)
+    changes = reader.load_changes(history, entries, evidence)
     live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
     steps = plan_undo(changes, live.found, live.errors)
     of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
@@ -134,27 +141,27 @@ def show_changes(
     assessed += [(each, UndoState.IRREVERSIBLE) for each in connections]
     assessed.sort(key=lambda row: row[0].entry.at)
     changes = [each for each in changes if each.selected]
-    reach = _summarize_history_time_range(store.read_eviction_times(), changes, history_filter)
+    reach = _summarize_history_time_range(reader.read_eviction_times(), changes, history_filter)
     if output_format:
         listed_changes = [_render_change(each, state) for each, state in assessed]
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
     rows = [(each, _SHOWN_VERDICTS[state].format(lost=each.why_lost)) for each, state in assessed]
-    if not store.is_on:
+    if not reader.store.is_on:
         terminal.print_line(
             style_yellow(
                 "The history is turned off, so new changes are not recorded and cannot be undone. To turn it on, set the Helm value history.enabled=true."
             )
         )
     for warning in filter(
-        None, (read_history_write_error(cluster), store.describe_invalid_entries())
+        None, (read_history_write_error(cluster), describe_invalid_entries(reader.store, history))
     ):
         terminal.print_line(style_yellow(warning))
     if not rows:
         terminal.print_line(
             "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
             if changes
-            else store.suggest_matching_filters()
+            else suggest_matching_filters(reader, history, history_filter.namespace)
         )
     elif history_filter.names:
         for change, verdict in rows:

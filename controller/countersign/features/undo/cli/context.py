@@ -6,8 +6,10 @@ from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.read.history import HistoryStore
+from countersign.features.undo.cli.read.history_filter import is_name_of_object
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.history.entry import ObjectLocation
 
 
 class UndoOptions(NamedTuple):
@@ -25,12 +27,16 @@ class UndoOptions(NamedTuple):
     wait: timedelta | None = None
     """How long to wait until the workloads are ready, or None for not at all."""
 
+    def is_excepted(self, place: ObjectLocation) -> bool:
+        return any(is_name_of_object(name, place) for name in self.without)
+
 
 class Context(NamedTuple):
     cluster: KubectlClient
     terminal: Terminal
     options: UndoOptions
     now: datetime
-    history: HistoryStore
+    reader: HistoryReader
+    """What it has read is in the Selection, and then in the Plan."""
     records: Sequence[DeletionRecord]
     """All deletion records, newest first."""

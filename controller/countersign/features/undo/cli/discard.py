@@ -20,20 +20,27 @@ from countersign.features.undo.cli.discard_history import (
     list_entries_of_namespace,
 )
 from countersign.features.undo.cli.disk_choice import choose_disk
-from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import EVERYTHING
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import get_existing_objects, list_retained_volumes
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
     list_deletion_records,
 )
-from countersign.features.undo.cli.report.listing import format_volume_lines
-from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_executed
+from countersign.features.undo.cli.report.deletions import format_volume_lines
+from countersign.features.undo.cli.select.deletions import (
+    describe_older_deletions,
+    list_records_named,
+    select_executed,
+)
 from countersign.features.undo.cli.select.disks import (
     check_has_own_record,
     find_released_records,
     list_disks,
 )
+from countersign.features.undo.cli.select.scope import read_matching_history
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
@@ -98,12 +105,15 @@ def discard_retained_data(
     if not name:
         _discard_deletions(cluster, terminal, records, retained, "", (), yes=yes)
         return 0
-    chosen = _select_records(cluster, terminal, records, retained, name, may_ask=not yes)
+    reader = HistoryReader(cluster)
+    history = read_matching_history(reader, HistoryFilter(names=[name]), records)
+    executed = select_executed(cluster, reader, history, list_records_named(records, name))
+    chosen = _select_records(terminal, records, executed, retained, name, may_ask=not yes)
     others = [each for each in records if name in each.namespaces and each not in chosen]
-    others = select_executed(cluster, others)
+    others = select_executed(cluster, reader, history, others)
     entries = []
     if all(each.is_namespace or each.kind is RecordKind.RELEASED for each in chosen):
-        entries = list_entries_of_namespace(HistoryStore(cluster), name, others)
+        entries = list_entries_of_namespace(history, name, others)
     if chosen:
         _discard_deletions(cluster, terminal, chosen, retained, name, entries, yes=yes)
     elif entries:
@@ -194,15 +204,18 @@ def _discard_deletions(
 
 
 def _select_records(
-    cluster: KubectlClient,
     terminal: Terminal,
     records: Sequence[DeletionRecord],
+    executed: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
     name: str,
     *,
     may_ask: bool,
 ) -> list[DeletionRecord]:
-    """The records that the name selects. Raises CountersignError."""
+    """Returns the records that the name selects. Raises CountersignError.
+
+    `executed` are the executed deletions with this name, the newest first.
+    """
     disks = [each for each in list_disks(records, volumes) if not each.is_bound]
     released = find_released_records(records, name)
     if any(name == each.display_name for each in released):
@@ -210,11 +223,10 @@ def _select_records(
         if candidates:
             now = SystemClock().now()
             return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
-    found, notes = find_newest_deletion(cluster, records, name)
-    for note in notes:
+    for note in describe_older_deletions(name, executed[1:]):
         terminal.print_line(note)
-    if found:
-        return [found]
+    if executed:
+        return [executed[0]]
     if released:
         return released
     if read_advance_retention(volumes.get(name, {})) is None:
@@ -257,15 +269,14 @@ def _select_volumes(
 
 
 def _describe_remaining_history(cluster: KubectlClient) -> str:
-    store = HistoryStore(cluster)
-    count = len(store.list_entries(HistoryFilter(), include_copies=True))
+    reader = HistoryReader(cluster)
+    history = reader.read(EVERYTHING)
+    history.check_readable()
+    if not history.stored:
+        return ""
     return (
-        (
-            f"The history still has {count} changes, which may contain previous values of Secrets. "
-            f"After uninstalling, delete them with: kubectl delete namespace {store.namespace}"
-        )
-        if count
-        else ""
+        f"The history still has {len(history.stored)} changes, which may contain previous values of Secrets. "
+        f"After uninstalling, delete them with: kubectl delete namespace {reader.store.namespace}"
     )
 
 

@@ -7,29 +7,32 @@ from countersign.api.history import DISCARD_OPTION
 from countersign.cli.confirmation import prompt_user
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_bold, style_green
-from countersign.features.undo.cli.read.history import HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.select.changes import match_entries
+from countersign.features.undo.cli.select.scope import read_matching_history
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.errors import CountersignError
 
 
 def list_entries_of_namespace(
-    store: HistoryStore, name: str, remaining: Sequence[DeletionRecord]
+    history: History, name: str, remaining: Sequence[DeletionRecord]
 ) -> list[HistoryEntry]:
     """Returns the entries of the namespace `name` that the `remaining` deletions do not need.
 
     The list is empty if `name` is also the name of a change or of another cluster-scoped object.
+    The history must be the one that `read_matching_history` returns for this name.
     """
-    named = store.list_entries(HistoryFilter(names=[name]), include_copies=True)
-    if any(each.place.effective_namespace != name for each in named):
-        return []
-    if not any(each.place.effective_namespace == name for each in store.listed_entries):
-        return []
-    return [
-        entry
-        for entry in store.list_entries(HistoryFilter(namespace=name), include_copies=True)
-        if not any(each.includes(entry) for each in remaining)
-    ]
+    history.check_readable()
+    own = []
+    for entry in history.list_stored_entries(history.scope):
+        if entry.place.effective_namespace == name:
+            own.append(entry)
+        elif HistoryFilter().matches_name(name, entry):
+            return []
+    return [entry for entry in own if not any(record.includes(entry) for record in remaining)]
 
 
 def discard_history_entries(
@@ -45,12 +48,13 @@ def discard_history_entries(
     With `only_secret_values`, only a Secret's old values are deleted, and `changes` still lists
     the change. Raises CountersignError.
     """
-    store = HistoryStore(cluster)
-    entries = [
-        each
-        for each in store.select_entries(HistoryFilter(names=[name]), include_copies=True)
-        if not only_secret_values or each.place.qualified_resource == "secrets"
-    ]
+    reader = HistoryReader(cluster)
+    wanted = HistoryFilter(names=[name])
+    history = read_matching_history(reader, wanted)
+    stored = history.list_stored_entries(history.scope)
+    entries = match_entries(reader.store, history, wanted, stored)
+    if only_secret_values:
+        entries = [entry for entry in entries if entry.place.qualified_resource == "secrets"]
     if not entries:
         raise CountersignError(
             f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
@@ -98,16 +102,17 @@ def delete_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry], *, only_secret_values: bool
 ) -> None:
     """Raises KubectlError."""
-    store = HistoryStore(cluster)
+    reader = HistoryReader(cluster)
     # The operator deletes the entries of a discarded deletion itself.
-    left = {each.name for each in store.list_entries(HistoryFilter(), include_copies=True)}
+    history = reader.read(build_scope(entry.place.effective_namespace for entry in entries))
+    history.check_readable()
 
     def delete_entry(entry: HistoryEntry) -> None:
         resources = [] if only_secret_values else ["configmaps"]
         if entry.sealed:
             resources.append("secrets")
         for resource in resources:
-            path = f"{store.root}/{resource}/{entry.name}?{DISCARD_OPTION}=false"
+            path = f"{reader.store.root}/{resource}/{entry.name}?{DISCARD_OPTION}=false"
             try:
                 cluster.send_raw_request("delete", path)
             except KubectlError as error:
@@ -116,7 +121,7 @@ def delete_entries(
                 if not (error.is_not_found or (is_collected and error.is_forbidden)):
                     raise
 
-    calls = [partial(delete_entry, each) for each in entries if each.name in left]
+    calls = [partial(delete_entry, each) for each in entries if each.name in history.stored]
     # The first goes alone: where discarding requires approval, each denial opens a change request.
     for batch in filter(None, (calls[:1], calls[1:])):
         run_concurrently(*batch)

@@ -21,7 +21,7 @@ from countersign.cli.commands.doctor_setup import (
 )
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.history_health import check_history_writable
-from countersign.features.undo.cli.read.history import HistoryStore
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.history.entry import ALWAYS
 from countersign.features.undo.history.eviction import parse_evictions
 from countersign.kube.document import JsonObject, get_name, get_string
@@ -75,7 +75,7 @@ def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Findi
     if not period:
         return
     try:
-        evictions = parse_evictions(HistoryStore(objects.cluster).read_eviction_times())
+        evictions = parse_evictions(HistoryReader(objects.cluster).read_eviction_times())
     except KubectlError:
         return
     complete_since: dict[str, datetime] = {}

@@ -1,13 +1,27 @@
-"""Reports whether the history is writable, according to the operator's latest test write."""
+"""Reports invalid entries, and whether the operator's latest test write to the history worked."""
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from countersign.api.names import API_ROOT, DEFAULT_ENVIRONMENT
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.views import read_environment
 from countersign.cli.commands.doctor_setup import Finding, FindingState
 from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history_store import HistoryStore
 from countersign.kube.document import JsonObject, get_name
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 5
+
+
+def describe_invalid_entries(store: HistoryStore, history: History) -> str:
+    """Returns a warning about the entries that were left out, or "" if there are none."""
+    if not history.invalid:
+        return ""
+    names = format_truncated_list(sorted(history.invalid), _MAX_LISTED)
+    return f"Warning: these history entries are not valid, and are ignored: {names}. To read one, run: kubectl -n {store.namespace} get configmap NAME -o yaml"
 
 
 def read_history_write_error(cluster: KubectlClient) -> str:

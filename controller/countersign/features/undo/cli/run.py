@@ -1,15 +1,15 @@
 """The one way in which `undo` restores anything. Each step has a folder:
 
-1. read the deletion records and the history;
-2. select what is to come back;
-3. plan a step for each object, and ask the user. With --dry-run, it ends here;
+1. read the deletion records, and find the history;
+2. select what the user means;
+3. plan a step for each object, and ask the user. With --dry-run, it ends here with a forecast;
 4. apply the steps;
-5. verify them, by reading back the objects and what they need;
-6. report the result, and what is left to do;
-7. with --wait, wait until the workloads are ready.
+5. verify them, by reading back the objects and what they need. That gives the verdict;
+6. report the verdict;
+7. with --wait, add to the verdict whether the workloads get ready.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
@@ -20,66 +20,75 @@ from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.records import check_permission
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.gather import gather_selection
-from countersign.features.undo.cli.history_health import read_history_write_error
-from countersign.features.undo.cli.plan.absent import find_unmet_needs
+from countersign.features.undo.cli.history_health import (
+    describe_invalid_entries,
+    read_history_write_error,
+)
 from countersign.features.undo.cli.plan.consent import confirm_plan
 from countersign.features.undo.cli.plan.planner import Plan, build_plan
-from countersign.features.undo.cli.plan.step import UndoStep
-from countersign.features.undo.cli.read.history import (
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.change_requests import list_executed_requests
+from countersign.features.undo.cli.read.history_filter import (
     HistoryFilter,
-    HistoryStore,
     build_unknown_name_error,
 )
-from countersign.features.undo.cli.read.records import list_deletion_records
-from countersign.features.undo.cli.report.others import describe_other_deletions
-from countersign.features.undo.cli.report.plan import print_plan
-from countersign.features.undo.cli.report.result import Result, print_forecast, print_result
-from countersign.features.undo.cli.verify.gaps import Gaps, find_gaps
-from countersign.features.undo.cli.verify.needs import verify_needs
-from countersign.features.undo.cli.verify.readiness import check_readiness
-from countersign.features.undo.cli.verify.restarts import find_workloads_to_restart
-from countersign.features.undo.cli.verify.steps import verify_steps
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.history_store import HistoryStore, find_history_store
+from countersign.features.undo.cli.read.records import list_deletion_records, read_volumes_of
+from countersign.features.undo.cli.report.findings import (
+    print_forecast,
+    print_readiness,
+    print_verdict,
+)
+from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
+from countersign.features.undo.cli.select.advice import suggest_matching_filters
+from countersign.features.undo.cli.select.deletions import list_records_named
+from countersign.features.undo.cli.select.evictions import find_evicted_users
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.gaps import find_gaps
+from countersign.features.undo.cli.verify.judge import forecast, judge, judge_readiness
+from countersign.features.undo.cli.verify.steps import StepResult, verify_steps
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
 from countersign.features.undo.history.entry import ObjectLocation
 
 
 def undo_changes(
     cluster: KubectlClient,
     terminal: Terminal,
-    history_filter: HistoryFilter,
+    wanted: HistoryFilter,
     now: datetime,
     options: UndoOptions,
 ) -> int:
-    """Returns exit status 1 if something is known to be missing or not ready. Raises CountersignError."""
+    """Returns the verdict's exit status. Raises CountersignError."""
     # 1.
-    records, history = run_concurrently(
-        lambda: list_deletion_records(cluster, terminal), lambda: HistoryStore(cluster)
-    )
-    context = Context(cluster, terminal, options, now, history, records)
+    context = _open_context(cluster, terminal, wanted, now, options)
     # 2.
     # Progress begins only now, so that it does not cover the prompt of a login.
     terminal.set_progress("Reading the history ...")
-    selection = gather_selection(context, history_filter)
-    _warn(terminal, read_history_write_error(cluster), history.describe_invalid_entries())
-    if not (selection.changes or selection.records or selection.evicted):
-        if history_filter.names:
-            raise build_unknown_name_error(history_filter.names[0])
-        terminal.print_line(history.suggest_matching_filters())
-        return 0
-    if selection.has_always_recorded:  # Selecting may have waited for the records of volumes.
+    selection = gather_selection(context, wanted)
+    invalid = describe_invalid_entries(context.reader.store, selection.history)
+    _warn(terminal, read_history_write_error(cluster), invalid)
+    if selection.causes:  # Selecting may have waited for the records of volumes.
         context = context._replace(records=list_deletion_records(cluster))
     # 3.
     terminal.set_progress("Comparing the history with the cluster ...")
     plan = build_plan(context, selection)
-    gaps = find_gaps(selection, plan.steps, context.records)
+    evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
+    if not (plan.changes or selection.records or evicted):
+        if wanted.names:
+            raise build_unknown_name_error(wanted.names[0])
+        terminal.print_line(
+            suggest_matching_filters(context.reader, plan.history, wanted.namespace)
+        )
+        return 0
+    gaps = find_gaps(selection, plan.steps, context.records, evicted)
     if options.dry_run:
-        needs = find_unmet_needs(cluster, plan.steps)
-        terminal.set_progress("")
-        print_plan(context, selection, plan, gaps)
-        _warn(terminal, selection.advice, *describe_other_deletions(context, selection, plan.steps))
-        return int(not print_forecast(context, plan.steps, gaps, needs))
+        verdict = forecast(context, selection, plan, gaps)
+        _show_plan(context, selection, plan, gaps)
+        print_forecast(terminal, verdict)
+        return verdict.exit_status
     check_permission(context, plan.records)
-    terminal.set_progress("")
-    print_plan(context, selection, plan, gaps)
+    _show_plan(context, selection, plan, gaps)
     if plan.has_work:
         plan = confirm_plan(context, selection, plan)
     else:
@@ -87,35 +96,68 @@ def undo_changes(
             "Nothing was changed: none of the selected objects needs a step that undo can take."
         )
     # 4. and 5.
-    result = _apply_and_verify(context, plan, gaps)
+    results, verdict = _apply_and_verify(context, selection, plan, gaps)
     # 6.
-    print_result(context, selection, result)
-    _warn(terminal, selection.advice, *describe_other_deletions(context, selection, plan.steps))
+    print_verdict(terminal, selection, verdict)
     # 7.
-    is_ready = check_readiness(context, result.outcomes)
-    return int(not (result.is_complete and is_ready))
+    if options.wait is not None:
+        verdict = judge_readiness(context, verdict, results, options.wait)
+        print_readiness(terminal, verdict, options.wait)
+    return verdict.exit_status
 
 
-def _apply_and_verify(context: Context, plan: Plan, gaps: Gaps) -> Result:
+def _open_context(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    wanted: HistoryFilter,
+    now: datetime,
+    options: UndoOptions,
+) -> Context:
+    records, store = run_concurrently(
+        lambda: list_deletion_records(cluster, terminal), lambda: find_history_store(cluster)
+    )
+    # A rollback to an older chart leaves the history behind. A record proves that it existed.
+    if not store.is_installed and len(wanted.names) == 1:
+        for record in list_records_named(records, wanted.qualify(wanted.names[0])):
+            if record.scope:
+                store = HistoryStore(record.own_namespace)
+    return Context(cluster, terminal, options, now, HistoryReader(cluster, store), records)
+
+
+def _show_plan(
+    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+) -> None:
+    requests = []
+    has_reverts = any(step.action is UndoAction.REVERT for step in plan.steps)
+    if selection.kind is SelectionKind.CHANGES and has_reverts:
+        requests = list_executed_requests(context.cluster)
+    named = selection.records if selection.kind is SelectionKind.DELETION else ()
+    volumes = read_volumes_of(context.cluster, named)
+    details = PlanDetails(context.now, gaps, context.records, requests, volumes)
+    context.terminal.set_progress("")
+    print_plan(context.terminal, selection, plan, details)
+
+
+def _apply_and_verify(
+    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+) -> tuple[list[StepResult], UndoVerdict]:
     """However it ends, it prints the command that reverses what it has done."""
-    cluster = context.cluster
     terminal = context.terminal
-    journal = UndoJournal(cluster, context.history)
+    journal = UndoJournal(context.cluster, context.reader.store, plan)
     failed: Mapping[ObjectLocation, UndoStep] = {}
+    known = list(gaps)
     try:
         if plan.has_work:
             terminal.set_progress("Applying the plan ...")
             failed = apply_plan(context, plan, journal)
         terminal.set_progress("Reading the objects back ...")
-        outcomes = verify_steps(cluster, plan.steps, failed)
-        restarts = find_workloads_to_restart(cluster, outcomes)
-        if not journal.mark_undone([outcome.remaining for outcome in outcomes]):
-            _warn(
-                terminal,
-                f"Warning: the changes could not be marked as undone: {journal.fault}. Do not run this undo again later, because it would revert them again.",
-            )
+        results = verify_steps(context.cluster, plan.steps, failed)
+        if not journal.mark_undone([result.remaining for result in results]):
+            description = f"Warning: the changes could not be marked as undone: {journal.fault}."
+            remedy = "Do not run this undo again later, because it would revert them again."
+            known.append(UndoFinding("", FindingCause.NOT_MARKED, description, remedy))
         terminal.set_progress("Checking what the restored objects need ...")
-        return Result(outcomes, gaps, verify_needs(cluster, plan.steps), restarts)
+        return results, judge(context, selection, plan, results, known)
     except (KeyboardInterrupt, SystemExit):
         _warn(terminal, "This undo is not complete. To continue it, run the same command again.")
         raise

@@ -12,8 +12,8 @@ from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
-from countersign.features.undo.cli.read.history import HistoryFilter
-from countersign.features.undo.cli.report.listing import print_restorable_deletions
+from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.kube import durations
 from countersign.kube.clock import SystemClock
 

@@ -12,6 +12,7 @@ from countersign.features.undo.cli.read.blockers import (
     explain_blocked_deletions,
     list_blocking_pods,
 )
+from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     list_retained_volumes,
@@ -59,17 +60,17 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
 
 
 def wait_for_entries(
-    context: Context, entries: Sequence[HistoryEntry]
+    context: Context, history: History, entries: Sequence[HistoryEntry]
 ) -> Mapping[ObjectLocation, str]:
     """Returns the objects that stay terminating, or whose namespace does, each with the error."""
-    remains: dict[str, JsonObject] = {each.uid: {} for each in entries}
+    remains: dict[str, JsonObject] = {entry.uid: {} for entry in entries}
 
     def is_complete() -> bool:
-        places = [each.place for each in entries if each.uid in remains]
+        places = [entry.place for entry in entries if entry.uid in remains]
         live = filter(None, try_reading_live_objects(context.cluster, places).found.values())
-        ending = [each for each in live if is_terminating(each) and get_uid(each) in remains]
+        ending = [found for found in live if is_terminating(found) and get_uid(found) in remains]
         remains.clear()
-        remains.update({get_uid(each): each for each in ending})
+        remains.update({get_uid(found): found for found in ending})
         return not remains
 
     try:
@@ -81,28 +82,30 @@ def wait_for_entries(
             lambda: explain_blocked_deletions(context.cluster, remains.values()),
         )
     except CountersignError as error:
-        entries = [*entries, *context.history.listed_entries]
-        stuck = (each for each in entries if remains.keys() & {each.uid, each.namespace_uid})
-        return {each.place: str(error) for each in stuck}
+        scope = build_scope(entry.place.effective_namespace for entry in entries)
+        stuck = {}
+        for entry in (*entries, *history.list_entries(scope)):
+            if entry.uid in remains or entry.namespace_uid in remains:
+                stuck[entry.place] = str(error)
+        return stuck
     return {}
 
 
-def wait_for_volume_records(
-    context: Context, gone: Sequence[HistoryEntry]
-) -> Sequence[DeletionRecord]:
-    """The operator writes a volume's record some seconds after its PVC is gone. Returns all records."""
-    uids = {each.uid for each in gone}
-    records = list(context.records)
+def wait_for_volume_records(context: Context, gone: Sequence[HistoryEntry]) -> None:
+    """The operator writes a volume's record some seconds after its PVC is gone."""
+    uids = {entry.uid for entry in gone}
 
     def have_records() -> bool:
-        volumes = list_retained_volumes(context.cluster).values()
-        retentions = filter(None, map(read_advance_retention, volumes))
-        claims = {each.uid for each in retentions if uids & {each.uid, each.namespace_uid}}
-        records[:] = list_deletion_records(context.cluster)
-        return claims <= {each.uid for record in records for each in record.volumes}
+        awaited = set()
+        for volume in list_retained_volumes(context.cluster).values():
+            retention = read_advance_retention(volume)
+            if retention and uids & {retention.uid, retention.namespace_uid}:
+                awaited.add(retention.uid)
+        for record in list_deletion_records(context.cluster):
+            awaited -= {volume.uid for volume in record.volumes}
+        return not awaited
 
     if gone:
         what = "the operator has seen the released volumes"
         remedy = "Check that Countersign's operator is running. Then run the same command again."
         wait_until(context.terminal, have_records, what, remedy)
-    return records

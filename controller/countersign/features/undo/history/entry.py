@@ -42,6 +42,15 @@ So versions without that setting neither select nor count them.
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
 LABEL_SECOND: Final = f"{GROUP}/second"
+LABEL_RUN: Final = f"{GROUP}/undo-run"
+"""The label on history entries that `undo` wrote. Its value is the name of that undo run."""
+LABEL_OWN: Final = f"{GROUP}/undo-own"
+"""Marks the entries of an undo run that reverted its own user's changes.
+
+`undo --by` that user then does not select the run's writes.
+"""
+LABEL_FINISHED: Final = f"{GROUP}/undo-finished"
+"""Marks an entry that records no change, but lists the changes that an undo run has reverted."""
 BODY_KEY: Final = "body.json.gz"
 REACH: Final = "reach"
 """The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry.
@@ -123,6 +132,7 @@ class HistoryEntry(NamedTuple):
     `always` means that `recordDeletions: Always` recorded it (always.py).
     `is_approved` marks the target of an approved deletion, which has no deletion record if the
     operator was down. Earlier versions did not record it.
+    `undo_run` and `is_own_undo` come from LABEL_RUN and LABEL_OWN, which only `undo` writes.
     """
 
     name: str
@@ -145,6 +155,8 @@ class HistoryEntry(NamedTuple):
     subresource: str = ""
     always: bool = False
     is_approved: bool = False
+    undo_run: str = ""
+    is_own_undo: bool = False
 
     @property
     def author(self) -> str:
@@ -222,6 +234,8 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             subresource=intern(get_string(head, "subresource")),
             always=label == ALWAYS,
             is_approved=head.get("approved") is True,
+            undo_run=intern(get_string(config_map, "metadata", "labels", LABEL_RUN)),
+            is_own_undo=bool(get_string(config_map, "metadata", "labels", LABEL_OWN)),
         )
     except (ValueError, KeyError, TypeError):
         return None

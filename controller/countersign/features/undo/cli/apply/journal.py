@@ -7,18 +7,18 @@ from functools import cached_property, partial
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.rewind import list_unreverted_fields
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.history import (
-    LABEL_FINISHED,
-    LABEL_OWN,
-    LABEL_RUN,
-    HistoryStore,
-)
+from countersign.features.undo.cli.read.history import build_scope
+from countersign.features.undo.cli.read.history_store import HistoryStore
 from countersign.features.undo.cli.read.live import read_username
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import (
     CREATE,
+    LABEL_FINISHED,
+    LABEL_OWN,
+    LABEL_RUN,
     MAX_BODY_BYTES,
     UPDATE,
     HistoryEntry,
@@ -44,9 +44,16 @@ PlannedWrite = tuple[UndoStep, str, JsonObject]
 class UndoJournal:
     """Writes the history entries of one run of `undo`, and labels each with the run's `name`."""
 
-    def __init__(self, cluster: KubectlClient, store: HistoryStore) -> None:
+    def __init__(self, cluster: KubectlClient, store: HistoryStore, plan: Plan) -> None:
         self._cluster = cluster
         self._store = store
+        self._stored = plan.history.stored
+        scope = build_scope(step.place.effective_namespace for step in plan.steps)
+        self._recorded_uids = {
+            entry.uid
+            for entry in plan.history.list_entries(scope)
+            if entry.agents or entry.operation != CREATE
+        }
         self.name = f"undo-{secrets.token_hex(6)}"
         self.has_saved = False
         self.fault = "the history is turned off in this cluster"
@@ -58,14 +65,6 @@ class UndoJournal:
     def has_history_entry(self, uid: str) -> bool:
         """Whether the history has an entry for this object, other than its creation by a person."""
         return uid in self._recorded_uids
-
-    @cached_property
-    def _recorded_uids(self) -> set[str]:
-        return {
-            each.uid
-            for each in self._store.listed_entries
-            if each.agents or each.operation != CREATE
-        }
 
     def record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
         """Records what the writes will overwrite.
@@ -144,12 +143,9 @@ class UndoJournal:
     def _build_entry_config_map(
         self, entry: HistoryEntry, step: UndoStep, compressed_body: bytes
     ) -> Json:
-        made = build_entry_config_map(
-            entry,
-            compressed_body,
-            self._store.get_recorded_environments(step.changes),
-            {},
-        )
+        undone = [self._stored.get(change.entry.name) for change in step.changes]
+        environments = max((stored.environments for stored in undone if stored), default="")
+        made = build_entry_config_map(entry, compressed_body, environments, {})
         made["metadata"]["labels"][LABEL_RUN] = self.name
         if any(each.entry.username == entry.username for each in step.changes):
             made["metadata"]["labels"][LABEL_OWN] = "true"

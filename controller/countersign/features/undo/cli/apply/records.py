@@ -52,7 +52,7 @@ def request_volumes(
 def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> None:
     for record in records:
         annotate_record(context.cluster, record, {ANNOTATION_REVOKED: render_time(context.now)})
-    if records and not context.history.is_installed:
+    if records and not context.reader.store.is_installed:
         context.terminal.print_line(
             "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again. Ask a cluster administrator to upgrade Countersign."
         )

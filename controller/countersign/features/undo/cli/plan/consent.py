@@ -18,7 +18,7 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.access import LiveAccess
-from countersign.features.undo.cli.read.history import LABEL_RUN
+from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.live import read_live_objects
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import CREATE, ObjectLocation
@@ -36,7 +36,7 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
     """Raises CountersignError if the undo cannot go on."""
     if not context.options.yes:
         question = (
-            "Undo these changes?" if selection.subject is SelectionKind.CHANGES else "Restore it?"
+            "Undo these changes?" if selection.kind is SelectionKind.CHANGES else "Restore it?"
         )
         require_confirmation(context.terminal, question, "--yes")
     return _confirm_namespaces(context, _confirm_privileged_steps(context, plan))
@@ -47,9 +47,9 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
     if context.options.privileged:
         return plan
     writes = [each for each in plan.steps if each.writes]
-    own_namespaces = context.history.own_namespaces
+    own_namespaces = context.reader.store.own_namespaces
     access = LiveAccess(context.cluster)
-    grants = GrantChecker(context, access, writes)
+    grants = GrantChecker(context, plan.history, access, writes)
     found = find_privileged_steps(access, writes, plan.records, own_namespaces)
     found |= grants.find_bindings_of_removed_agents()
     if not found:
@@ -85,9 +85,7 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
     """Asks before objects go into another namespace than their own, which only has its name."""
     if context.options.into_existing or context.options.replace:
         return plan
-    begun = {uid for each in context.records for uid in each.restoring_into}
-    created = (each for each in context.history.listed_entries if each.operation == CREATE)
-    begun |= {each.uid for each in created if context.history.get_entry_label(each, LABEL_RUN)}
+    begun = _find_begun_namespaces(context, plan)
     by_namespace: defaultdict[str, list[UndoStep]] = defaultdict(list)
     for step in plan.steps:
         by_namespace[step.place.effective_namespace].append(step)
@@ -101,6 +99,17 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
             for step in _confirm_mixed_namespaces(context, plan, steps, begun):
                 declined[step.place] = step.skip(StepCause.OTHER_NAMESPACE.of())
     return plan._replace(steps=[declined.get(step.place, step) for step in plan.steps])
+
+
+def _find_begun_namespaces(context: Context, plan: Plan) -> set[str]:
+    """Returns the UIDs of the namespaces that an earlier run has created, or has restored into."""
+    begun: set[str] = set()
+    for record in context.records:
+        begun.update(record.restoring_into)
+    for entry in plan.history.list_entries(build_scope(place.name for place in plan.namespaces)):
+        if entry.operation == CREATE and entry.undo_run:
+            begun.add(entry.uid)
+    return begun
 
 
 def _confirm_recreated_namespace(

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_HISTORY, PERSON_PREFIX, RBAC
+from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX, RBAC
 from countersign.api.types import SubjectKind
 from countersign.cli.agent_setup import AGENT_ROLE
 from countersign.cli.kubectl import KubectlError
@@ -24,14 +24,9 @@ from countersign.features.undo.cli.plan.compare import is_regenerated
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.cli.read.claims import get_pod_spec
+from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
 from countersign.features.undo.cli.read.live import list_all_pages
-from countersign.features.undo.history.entry import (
-    FORMAT,
-    LABEL_NAMESPACE,
-    HistoryEntry,
-    ObjectLocation,
-    parse_history_entry,
-)
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import JsonObject, get_name, get_namespace, get_string, get_uid
 from countersign.presentation.printable import sanitize_line
@@ -53,8 +48,11 @@ _WORKLOADS: Final = {
 class GrantChecker:
     """`steps` are those that write. The methods raise KubectlError."""
 
-    def __init__(self, context: Context, access: LiveAccess, steps: Sequence[UndoStep]) -> None:
+    def __init__(
+        self, context: Context, history: History, access: LiveAccess, steps: Sequence[UndoStep]
+    ) -> None:
         self._context = context
+        self._history = history
         self._access = access
         self._steps = [
             step
@@ -143,16 +141,14 @@ class GrantChecker:
                 yield place, workload, writer
 
     def _list_entries_by_agents(self, namespace: str) -> list[HistoryEntry]:
-        """Selecting may have listed only the latest entries, so this lists them all."""
-        history = self._context.history
-        if history.namespace and namespace not in self._entries_by_namespace:
-            selector = f"{LABEL_HISTORY}={FORMAT}"
-            if namespace:
-                selector += f",{LABEL_NAMESPACE}={namespace}"
-            listed = list_all_pages(self._context.cluster, f"{history.root}/configmaps", selector)
-            entries = filter(None, map(parse_history_entry, listed))
+        """The namespace "" means all, since a ClusterRoleBinding applies everywhere."""
+        if namespace not in self._entries_by_namespace:
+            scope = build_scope([namespace]) if namespace else EVERYTHING
+            self._history = self._context.reader.widen(self._history, scope)
+            self._history.check_readable()
+            entries = self._history.list_ordinary_entries(scope)
             self._entries_by_namespace[namespace] = [entry for entry in entries if entry.agents]
-        return self._entries_by_namespace.get(namespace, [])
+        return self._entries_by_namespace[namespace]
 
 
 def _list_workloads(

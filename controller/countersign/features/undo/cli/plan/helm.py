@@ -109,6 +109,8 @@ class HelmUpgrade(NamedTuple):
 
     def includes(self, entry: HistoryEntry) -> bool:
         """Whether the same user made this change during the upgrade."""
+        if entry.always or entry.undo_run:
+            return False
         if entry.username != self.creation.username or entry.at < self.creation.at:
             return False
         return self.end is None or entry.at <= self.end

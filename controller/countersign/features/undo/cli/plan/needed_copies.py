@@ -8,19 +8,19 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import SLICES, get_sliced_service
 from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, read_cascades
+from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import get_mapping
 
 
 class NeededCopies:
-    """The recorded deletions in these namespaces, where "" stands for cluster-scoped objects."""
+    """The recorded deletions in the namespaces of some needs, which the history must cover."""
 
-    def __init__(self, context: Context, namespaces: set[str]) -> None:
-        self._history = context.history
-        namespace = ""
-        if len(namespaces) == 1:
-            namespace = min(namespaces)
-        self.cascades = read_cascades(context.cluster, context.history, namespace)
+    def __init__(self, context: Context, history: History, needs: Sequence[Need]) -> None:
+        self._reader = context.reader
+        self._history = history
+        self.scope = build_scope(need.place.effective_namespace for need in needs)
+        self.cascades = read_cascades(context.cluster, history.list_entries(self.scope))
         self._by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
         self._slices: list[HistoryEntry] = []
         for entry in self.cascades.deletions.values():
@@ -29,12 +29,12 @@ class NeededCopies:
                 self._slices.append(entry)
 
     def find_latest(self, need: Need) -> HistoryEntry | None:
-        """None if the history has no copy."""
+        """Returns None if the history has no copy."""
         copies = [entry for entry in self._list_deletions(need) if not entry.lost]
         return max(copies, key=lambda entry: entry.at, default=None)
 
     def find_deleted_near(self, need: Need, times: Sequence[datetime]) -> list[HistoryEntry]:
-        """For each object that meets the need, its deletion that is nearest to one of the times."""
+        """For each object that meets the need, returns the deletion nearest to one of the times."""
 
         def measure_distance(entry: HistoryEntry) -> timedelta:
             return min((abs(entry.at - time) for time in times), default=timedelta.max)
@@ -52,7 +52,7 @@ class NeededCopies:
 
     def _index_slices(self) -> None:
         """Files each EndpointSlice under the Endpoints of its Service, which only its body names."""
-        for change in self._history.load_entry_bodies(self._slices):
+        for change in self._reader.load_bodies(self._history, self._slices):
             service = get_sliced_service(get_mapping(change.body, "object"))
             endpoints = change.entry.place._replace(group="", resource="endpoints", name=service)
             self._by_object[endpoints.display_name].append(change.entry)

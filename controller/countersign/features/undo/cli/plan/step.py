@@ -1,7 +1,7 @@
 """What `undo` does to one object."""
 
 from collections.abc import Sequence
-from enum import Enum
+from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
@@ -26,6 +26,29 @@ class UndoAction(Enum):
     NOTHING = "nothing"
 
 
+class JoinReason(Enum):
+    """Why an object is in the plan. joins.py applies the reasons in this order."""
+
+    SELECTED = auto()
+    """The arguments match one of its changes, or name its disk."""
+    IN_RECORD = auto()
+    """A selected deletion with a record has removed it."""
+    IN_CASCADE = auto()
+    """Its deletion is one of the selection's causes, or one of their effects."""
+    DISK_OF_NAMESPACE = auto()
+    """It is a retained PVC of a selected namespace, and the history has no copy of it."""
+    IN_HELM_UPGRADE = auto()
+    """It was changed in a Helm upgrade of which another change is selected."""
+    IN_INVENTORY = auto()
+    """It was there when a selected deletion was approved, and the history has no copy of it."""
+    DISK_OF_OBJECT = auto()
+    """It is a retained PVC that went with a restored object, or that one mounts."""
+    NEEDED = auto()
+    """A restored object needs it (needs.py), or it went with something that is needed."""
+    NAMESPACE_OF_DISK = auto()
+    """It is the absent namespace of a retained PVC."""
+
+
 _READ_ONLY: Final = (UndoAction.STAYS, UndoAction.DIFFERS, UndoAction.CANNOT, UndoAction.NOTHING)
 
 
@@ -39,7 +62,7 @@ class UndoStep(NamedTuple):
     live: JsonObject
     notes: Sequence[StepNote] = ()
     obstacles: Sequence[StepNote] = ()
-    """Why the object will not be as before. Any obstacle makes `undo` exit with 1."""
+    """They say why the object will not be as before. Any obstacle makes `undo` exit with 1."""
     open_fields: Sequence[str] = ()
     """The fields that cannot be reverted."""
     deletions: Sequence[RecordedChange] = ()
@@ -50,7 +73,8 @@ class UndoStep(NamedTuple):
     release: str = ""
     """The object's Helm release, as NAMESPACE/NAME."""
     revision: int = 0
-    """Set if the object is one of that release's records."""
+    """Set if the object is one of that release's revisions."""
+    reason: JoinReason = JoinReason.SELECTED
 
     @property
     def writes(self) -> bool:

@@ -1,11 +1,12 @@
-"""Reads the deletions that `recordDeletions: Always` has recorded. The functions raise KubectlError."""
+"""Finds out which deletions went together. The functions raise KubectlError."""
 
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient
-from countersign.features.undo.cli.read.history import LABEL_RUN, HistoryFilter, HistoryStore
+from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry
@@ -20,32 +21,37 @@ LONGEST_PRUNE: Final = timedelta(minutes=5)
 _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
 
 
-def read_cascades(cluster: KubectlClient, history: HistoryStore, namespace: str = "") -> Cascades:
-    """All deletions, except those that `undo` itself has made or caused."""
-    entries = history.list_entries(HistoryFilter(namespace=namespace), include_always=True)
+def read_cascades(cluster: KubectlClient, entries: Iterable[HistoryEntry]) -> Cascades:
+    """Links the deletions among the entries, except those that `undo` has made or caused.
+
+    An attempt that its object has survived has caused nothing, so it reads the objects of causes.
+    """
     cascades = Cascades(entries)
-    deletions = list(cascades.deletions.values())
-    causes = list(filter(cascades.has_effects, deletions))
+    causes = list(filter(cascades.has_effects, cascades.deletions.values()))
     denied = set(causes).difference(select_executed_entries(cluster, causes))
-    by_undo = cascades.expand(
-        each for each in deletions if history.get_entry_label(each, LABEL_RUN)
-    )
-    ignored = denied.union(by_undo)
-    return Cascades(each for each in deletions if each not in ignored)
+    return Cascades(entry for entry in list_deletions_not_by_undo(cascades) if entry not in denied)
+
+
+def list_deletions_not_by_undo(cascades: Cascades) -> list[HistoryEntry]:
+    deletions = cascades.deletions.values()
+    by_undo = set(cascades.expand(entry for entry in deletions if entry.undo_run))
+    return [entry for entry in deletions if entry not in by_undo]
 
 
 def load_cascades(
-    history: HistoryStore, cascades: Cascades, causes: Sequence[HistoryEntry]
+    reader: HistoryReader, history: History, cascades: Cascades, causes: Sequence[HistoryEntry]
 ) -> list[RecordedChange]:
-    """These deletions and all that they caused, each as it was when its cause began."""
+    """Loads these deletions and all that they caused, each as it was when its cause began."""
     began = {}
     for cause in sorted(causes, key=lambda entry: entry.at, reverse=True):
         for entry in cascades.expand([cause]):
             began[entry.name] = cause.at
+    entries = cascades.expand(causes)
+    scope = build_scope(entry.place.effective_namespace for entry in entries)
+    stored = [entry for entry in history.list_entries(scope) if entry.name in began]
     return [
         drop_status_conditions_set_since(change, began[change.entry.name])
-        for change in history.load_all_changes_of_same_objects(cascades.expand(causes))
-        if change.selected
+        for change in reader.load_changes(history, entries, stored)
     ]
 
 
@@ -53,28 +59,27 @@ def select_executed_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
     """Leaves out the attempts that their objects have survived."""
-    live = try_reading_live_objects(cluster, (each.place for each in entries)).found.values()
-    alive = {get_uid(each) for each in live if each and not is_terminating(each)}
-    return [each for each in entries if each.uid not in alive]
+    live = try_reading_live_objects(cluster, (entry.place for entry in entries)).found.values()
+    alive = {get_uid(found) for found in live if found and not is_terminating(found)}
+    return [entry for entry in entries if entry.uid not in alive]
 
 
 def list_deleted_just_before(
     last: HistoryEntry, entries: Iterable[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """`last`, and those of the entries that may belong to the same prune."""
+    """Returns `last`, and those of the entries that may belong to the same prune."""
     namespace_uid = last.namespace_uid or last.uid
     earlier = [
-        each
-        for each in entries
-        if (each.username, each.namespace_uid) == (last.username, namespace_uid)
-        and last.at - LONGEST_PRUNE <= each.at <= last.at
-        and each.uid != last.uid
+        entry
+        for entry in entries
+        if (entry.username, entry.namespace_uid) == (last.username, namespace_uid)
+        and _is_just_before(entry, last)
     ]
     return [last, *earlier]
 
 
 def list_namesakes(last: HistoryEntry, named: Iterable[HistoryEntry]) -> list[HistoryEntry]:
-    """`last`, and those of the deletions of its name that went together with it.
+    """Returns `last`, and those of the deletions of its name that went together with it.
 
     An operator gives an object's parts its name, and deletes them under a username of its own.
     """
@@ -83,10 +88,13 @@ def list_namesakes(last: HistoryEntry, named: Iterable[HistoryEntry]) -> list[Hi
         for entry in named
         if entry.namespace_uid == last.namespace_uid
         and (entry.username == last.username or entry.place != last.place)
-        and last.at - LONGEST_PRUNE <= entry.at <= last.at
-        and entry.uid != last.uid
+        and _is_just_before(entry, last)
     ]
     return [last, *earlier]
+
+
+def _is_just_before(entry: HistoryEntry, last: HistoryEntry) -> bool:
+    return entry.uid != last.uid and last.at - LONGEST_PRUNE <= entry.at <= last.at
 
 
 def is_by_controller(entry: HistoryEntry) -> bool:
@@ -102,6 +110,6 @@ def is_housekeeping(entry: HistoryEntry) -> bool:
 
 
 def format_all_deletions_flags(entries: Sequence[HistoryEntry]) -> str:
-    """The arguments of `undo` that select these deletions in one namespace, and all later ones."""
+    """Returns the arguments that select these deletions in one namespace, and all later ones."""
     since = render_time(min(entry.at for entry in entries))
     return f"-n {entries[0].place.effective_namespace} --all-deletions --since {since}"

@@ -1,1 +1,1 @@
-"""Prints the plan and the result."""
+"""Prints the list of deletions, the plan and the verdict. It reads nothing, and decides nothing."""

@@ -4,12 +4,9 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.api.names import API_ROOT
-from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.entry import UPDATE, HistoryEntry
-from countersign.presentation.request_view import RequestView, parse_change_request_view
+from countersign.presentation.request_view import RequestView
 
 _EXECUTED_WITHIN: Final = timedelta(days=1)
 """Any update this soon after the approval may be the approved change.
@@ -18,24 +15,12 @@ A change request's status does not say when its change was made.
 """
 
 
-def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
-    """Empty for somebody who may not list them. Raises KubectlError."""
-    path = f"{API_ROOT}/changerequests"
-    try:
-        found = list(list_all_pages(cluster, path, fieldSelector="status.outcome=Executed"))
-    except KubectlError as error:
-        if not error.is_forbidden:
-            raise
-        return []
-    return list(map(parse_change_request_view, found))
-
-
 def describe_who_approved_changes(
     history_entries: Sequence[HistoryEntry],
     deletion_records: Sequence[DeletionRecord],
     change_requests: Sequence[RequestView],
 ) -> str:
-    """`history_entries`: the changes of one object. Empty if no approval of them is known."""
+    """`history_entries` are the changes of one object. Returns "" if no approval of them is known."""
     for record in deletion_records:
         if record.signers and any(map(record.includes, history_entries)):
             return f"{', '.join(record.signers)} approved its deletion"

@@ -2,107 +2,100 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
 
-from countersign.cli.terminal import Part, style_bold, style_red, style_yellow
-from countersign.features.undo.cli.context import Context
+from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
 from countersign.features.undo.cli.plan.notes import describe_notes
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
-from countersign.features.undo.cli.report.approvers import (
-    describe_who_approved_changes,
-    list_executed_requests,
-)
-from countersign.features.undo.cli.report.listing import (
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.report.approvers import describe_who_approved_changes
+from countersign.features.undo.cli.report.deletions import (
     describe_approvers,
     describe_time_since_deletion,
     format_volume_count_and_size,
     format_volume_lines,
 )
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.gaps import Gaps
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.manifests import describe_role_binding
-from countersign.kube.document import get_string
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.times import format_time
+from countersign.presentation.request_view import RequestView
 
+_LOSSES: Final = (FindingCause.DATA_LOST, FindingCause.METADATA_LOST, FindingCause.BARE_CLAIM)
 _Row = tuple[str, Sequence[Part]]
 
 
-def print_plan(context: Context, selection: Selection, plan: Plan, gaps: Gaps) -> None:
-    """Changes are listed one by one. A deletion is summed up, with only the steps that need a note.
+class PlanDetails(NamedTuple):
+    """What is printed about a plan besides its steps."""
 
-    Raises KubectlError.
-    """
-    terminal = context.terminal
-    steps = [each for each in plan.steps if each.action is not UndoAction.NOTHING]
-    approvers: Mapping[ObjectLocation, str] = {}
-    if selection.subject is SelectionKind.CHANGES:
-        approvers = _find_approvers(context, steps)
-    else:
+    now: datetime
+    gaps: Sequence[UndoFinding]
+    records: Sequence[DeletionRecord]
+    requests: Sequence[RequestView]
+    """These and `records` say who has approved the changes."""
+    volumes: Mapping[str, JsonObject]
+    """The volumes of the one deletion that the user has named."""
+
+
+def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
+    """Changes are listed one by one. A deletion is summed up, with only the steps that need a note."""
+    steps = [step for step in plan.steps if step.action is not UndoAction.NOTHING]
+    if selection.kind is not SelectionKind.CHANGES:
         title = "retained disks"
-        if selection.subject is SelectionKind.DELETION:
+        if selection.kind is SelectionKind.DELETION:
             title = selection.records[0].target_description
         terminal.print_line(style_bold(f"Restore {title}"))
-        terminal.print_titled_rows(_summarize(context, selection, steps, gaps))
+        terminal.print_titled_rows(_summarize(selection, plan, details))
         steps = [
-            each for each in steps if each.action is not UndoAction.RESTORE or _list_notes(each)
+            step for step in steps if step.action is not UndoAction.RESTORE or _list_notes(step)
         ]
     rows = []
     for step in steps:
         action = step.action.value if step.writes else style_yellow(step.action.value)
-        notes = filter(None, (*_list_notes(step), approvers.get(step.place)))
-        rows.append((action, step.place.display_name, "; ".join(notes)))
+        notes = _list_notes(step)
+        if step.writes and selection.kind is SelectionKind.CHANGES:
+            entries = [change.entry for change in step.changes]
+            notes.append(describe_who_approved_changes(entries, details.records, details.requests))
+        rows.append((action, step.place.display_name, "; ".join(filter(None, notes))))
     if rows:
         terminal.print_table(("STEP", "OBJECT", "NOTE"), rows)
 
 
-def _summarize(
-    context: Context, selection: Selection, steps: Sequence[UndoStep], gaps: Gaps
-) -> Iterator[_Row]:
+def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
     record = selection.records[0]
-    lost = [*gaps.data, *gaps.metadata, *record.kinds_not_copied]
-    lost += [f"the annotations and requested size of PVC {each}" for each in gaps.bare_claims]
-    if selection.subject is SelectionKind.DISKS:
+    lost = [gap.subject for gap in details.gaps if gap.cause in _LOSSES]
+    lost += record.kinds_not_copied
+    if selection.kind is SelectionKind.DISKS:
         lost.append("everything else, such as workloads and Secrets")
     else:
-        entries = (each.entry for each in selection.changes)
-        volumes = read_volumes_of(context.cluster, [record])
-        age = describe_time_since_deletion(record, entries, volumes, context.now)
+        entries = (change.entry for change in plan.changes)
+        age = describe_time_since_deletion(record, entries, details.volumes, details.now)
         yield "Deleted", [f"{age} by {record.requester}"]
         yield "Approved by", [describe_approvers(record)]
-    yield "Restores", _list_contents(selection.records, steps)
+    yield "Restores", _list_contents(selection.records, plan.steps)
     yield "Not restorable", list(map(style_red, lost))
-    yield "Retained until", [format_time(min(each.until for each in selection.records))]
+    yield "Retained until", [format_time(min(selected.until for selected in selection.records))]
 
 
 def _list_contents(records: Sequence[DeletionRecord], steps: Sequence[UndoStep]) -> list[str]:
-    claims = {each.place.namespaced_name for each in steps if each.is_claim and each.writes}
-    volumes = [volume for each in records for volume in each.volumes if volume.claim in claims]
-    lines = (
-        [format_volume_count_and_size(volumes), *format_volume_lines(volumes)] if volumes else []
-    )
-    lines += [f"PVC {each}" for each in sorted(claims - {each.claim for each in volumes})]
-    restored = (each for each in steps if each.action is UndoAction.RESTORE and not each.is_claim)
-    kinds = Counter(get_string(each.wanted, "kind") for each in restored)
+    claims = {step.place.namespaced_name for step in steps if step.is_claim and step.writes}
+    volumes = []
+    for record in records:
+        volumes += [volume for volume in record.volumes if volume.claim in claims]
+    lines = []
+    if volumes:
+        lines = [format_volume_count_and_size(volumes), *format_volume_lines(volumes)]
+    lines += [f"PVC {claim}" for claim in sorted(claims - {volume.claim for volume in volumes})]
+    restored = [step for step in steps if step.action is UndoAction.RESTORE and not step.is_claim]
+    kinds = Counter(get_string(step.wanted, "kind") for step in restored)
     if records[0].is_namespace:
         del kinds["Namespace"]
     if kinds:
         lines.append(", ".join(f"{kind}: {count}" for kind, count in sorted(kinds.items())))
     return lines or ["no volumes"]
-
-
-def _find_approvers(context: Context, steps: Sequence[UndoStep]) -> dict[ObjectLocation, str]:
-    requests = []
-    if any(each.action is UndoAction.REVERT for each in steps):
-        requests = list_executed_requests(context.cluster)
-    return {
-        step.place: describe_who_approved_changes(
-            [each.entry for each in step.changes], context.records, requests
-        )
-        for step in steps
-        if step.writes
-    }
 
 
 def _list_notes(step: UndoStep) -> list[str]:

@@ -1,14 +1,16 @@
-"""Names the command for what `undo NAME` leaves in a namespace.
+"""Names the commands for a name or a filter that selects less than the user may have meant.
 
 A tool such as `helm uninstall` deletes object by object, some with approval and some without. No
 single deletion covers them all.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
 from countersign.cli.program_name import get_program_name
-from countersign.features.undo.cli.read.history import HistoryStore
+from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
+from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.kube.words import format_truncated_list
 
@@ -16,22 +18,21 @@ _MAX_LISTED: Final = 5
 
 
 def describe_contents_of_namespace(
-    store: HistoryStore, records: Sequence[DeletionRecord], namespace: str
+    history: History, records: Sequence[DeletionRecord], name: str
 ) -> str:
-    """Describes what can be undone in the namespace and how, or returns "" if nothing can.
-
-    `store` must have listed the namespace's entries.
-    """
+    """Describes what can be undone in the namespace with this name, or returns "" if nothing can."""
+    if not history.covers_namespace(name):  # It names a change, or an object in a namespace.
+        return ""
     changed = {
-        each.place.display_name
-        for each in store.listed_entries
-        if each.agents and each.place.namespace == namespace
+        entry.place.display_name
+        for entry in history.list_ordinary_entries(build_scope([name]))
+        if entry.agents and entry.place.namespace
     }
-    deleted = {each.display_name for each in records if each.target.namespace == namespace}
+    deleted = {record.display_name for record in records if record.target.namespace == name}
     lines = []
     if changed:
         names = format_truncated_list(sorted(changed), _MAX_LISTED)
-        lines += [f"The history has changes of {names}.", advise_on_namespace(namespace)]
+        lines += [f"The history has changes of {names}.", advise_on_namespace(name)]
     if deleted:
         names = format_truncated_list(sorted(deleted), _MAX_LISTED)
         lines.append(f"To restore one deletion, run `{get_program_name()} undo NAME` with: {names}")
@@ -44,3 +45,20 @@ def advise_on_namespace(namespace: str) -> str:
         f"To list what agents changed or deleted in it, run: {program} changes -n {namespace}\n"
         f"To undo that, run: {program} undo -n {namespace} (narrow it with --by AGENT or --since TIME)"
     )
+
+
+def suggest_matching_filters(reader: HistoryReader, history: History, namespace: str) -> str:
+    """Says which filters match changes in the namespace, or in any if it is "". Raises KubectlError."""
+    scope = build_scope([namespace]) if namespace else EVERYTHING
+    counts: Counter[str] = Counter()
+    for entry in reader.widen(history, scope).list_ordinary_entries(scope):
+        if entry.author:
+            flags = f"--by {entry.author} -n {entry.place.effective_namespace}"
+            counts[flags.removesuffix(" -n ")] += 1
+    if found := ", ".join(f"{flags} ({count})" for flags, count in counts.most_common(_MAX_LISTED)):
+        return (
+            f"No recorded change matches. Try one of these selections (number of changes): {found}."
+        )
+    if namespace:
+        return f"No recorded change matches. The history has no change by an agent in namespace {namespace}. To list those in all namespaces, run: {get_program_name()} changes"
+    return "No recorded change matches. The history has no change by an agent."

@@ -1,22 +1,21 @@
-"""Selects recorded changes, with the whole of each approved deletion among them."""
+"""Selects the recorded changes that a filter matches. The functions raise CountersignError."""
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.read.history import (
-    LABEL_OWN,
-    LABEL_RUN,
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history_filter import (
     HistoryFilter,
-    HistoryStore,
+    build_unknown_name_error,
+    is_name_of_entry,
     is_name_of_object,
 )
+from countersign.features.undo.cli.read.history_store import HistoryStore
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.cli.select.deletions import (
-    find_approved_deletions,
-    load_changes,
-    load_deletion,
-)
+from countersign.features.undo.cli.select.deletions import find_approved_deletions
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import (
@@ -27,114 +26,112 @@ from countersign.features.undo.history.evidence import (
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
 
+_MAX_LISTED: Final = 5
 
-def select_changes(context: Context, history_filter: HistoryFilter) -> Selection:
-    """Raises CountersignError."""
-    called = {each.name: each.display_name for each in context.records}
-    wanted = history_filter._replace(
-        names=[called.get(name, name) for name in history_filter.names]
-    )
-    history = context.history
-    entries = [each for each in history.select_entries(wanted) if _is_meant(history, wanted, each)]
-    changes = _load_matching_changes(context, wanted, entries)
+
+def match_entries(
+    store: HistoryStore, history: History, wanted: HistoryFilter, entries: Iterable[HistoryEntry]
+) -> list[HistoryEntry]:
+    """Returns those of the history's `entries` that a filter from the user matches.
+
+    Raises UnknownNameError for a name that matches nothing.
+    """
+    history.check_readable()
+    found = list(filter(wanted.matches_entry, entries))
+    for name in wanted.names:
+        if not any(wanted.matches_name(name, entry) for entry in found):
+            raise build_unknown_name_error(name)
+    if not store.namespace:
+        raise CountersignError(
+            "This cluster has no change history: Countersign is not installed, or is older than this plugin. Check your context, or ask a cluster administrator to upgrade Countersign."
+        )
+    return found
+
+
+def select_changes(context: Context, history: History, wanted: HistoryFilter) -> Selection:
+    """The selection also has the record of each approved deletion among the changes."""
+    targets = {record.name: record.display_name for record in context.records}
+    wanted = wanted._replace(names=[targets.get(name, name) for name in wanted.names])
+    evidence = history.list_ordinary_entries(history.scope._replace(since=wanted.since))
+    matching = match_entries(context.reader.store, history, wanted, evidence)
+    entries = [entry for entry in matching if _is_meant(wanted, entry)]
+    _check_one_namespace(wanted.names, entries)
+    changes = context.reader.load_changes(history, entries, evidence)
+    if wanted.names and not (wanted.by or wanted.since):
+        changes = _keep_latest_of_each_name(context, wanted, changes)
     warnings = []
-    if reached := sorted(
-        {each.place.display_name for each in entries if each.operation == CONNECT}
-    ):
-        warning = f"What was done through exec or another connection cannot be undone: {format_truncated_list(reached, 5)}."
+    if reached := {entry.place.display_name for entry in entries if entry.operation == CONNECT}:
+        warning = f"What was done through exec or another connection cannot be undone: {format_truncated_list(sorted(reached), _MAX_LISTED)}."
         if wanted.names and not changes:
             raise CountersignError(warning)
         warnings.append(warning)
     selected = (change.entry for change in changes if change.selected)
     records = find_approved_deletions(context.records, selected)
-    return Selection(SelectionKind.CHANGES, changes, records, warnings=warnings)
+    return Selection(SelectionKind.CHANGES, history, changes, records, warnings=warnings)
 
 
-def add_contents_of_records(context: Context, selection: Selection) -> Selection:
-    """Adds what the selected records' deletions have removed, once they are complete."""
-    if selection.subject is SelectionKind.DISKS:
-        return selection
-    if selection.subject is SelectionKind.DELETION:
-        return selection._replace(changes=load_deletion(context, selection.records[0]))
-    records = selection.records
-    changes = list(selection.changes)
-    for record in records:
-        if record.is_undone:  # Whoever has deleted it again since then meant to.
-            changes += load_changes(context.history, record)
-        else:
-            changes += load_deletion(context, record)
-    # A change that is loaded twice counts once, as selected if either copy is.
-    changes.sort(key=lambda each: each.selected)
-    changes = list({(each.entry.name, each.entry.place): each for each in changes}.values())
-    if not context.options.created:
-        changes = _keep_created_targets(changes, records)
-    return selection._replace(changes=changes)
-
-
-def _load_matching_changes(
-    context: Context, wanted: HistoryFilter, entries: Sequence[HistoryEntry]
-) -> list[RecordedChange]:
-    """An object's name without `--by` or `--since` selects only its latest stored change."""
-    history = context.history
-    for name in wanted.names:
-        places = (each.place for each in entries if is_name_of_object(name, each.place))
-        if len({each.namespace for each in places}) > 1:
-            raise CountersignError(
-                f"{name!a} has changes in several namespaces. Choose one with -n NAMESPACE."
-            )
-    changes = history.load_all_changes_of_same_objects(entries)
-    if not wanted.names or wanted.by or wanted.since:
-        return changes
-    live = try_reading_live_objects(context.cluster, (each.entry.place for each in changes)).found
-    meant = {
-        each.name for each in entries if history.get_entry_label(each, LABEL_RUN) in wanted.names
-    }
-    for group in group_changes_by_object(changes):
-        stored = select_changes_persisted_by_api_server(group, live[group[-1].entry.place] or {})
-        selected = [each.entry for each in stored if each.selected]
-        for name in wanted.names:
-            matching = [each.name for each in selected if wanted.matches_name(name, each)]
-            meant.update(matching[-1:])
-    return [each._replace(selected=each.entry.name in meant) for each in changes]
-
-
-def _is_meant(history: HistoryStore, wanted: HistoryFilter, entry: HistoryEntry) -> bool:
+def _is_meant(wanted: HistoryFilter, entry: HistoryEntry) -> bool:
     # Repeating an undo command must not revert its own earlier run.
-    if run := history.get_entry_label(entry, LABEL_RUN):
-        if {run, entry.name, entry.name.removeprefix("change-")}.intersection(wanted.names):
+    if entry.undo_run:
+        if any(name == entry.undo_run or is_name_of_entry(name, entry) for name in wanted.names):
             return True
-        return bool(wanted.by) and not history.get_entry_label(entry, LABEL_OWN)
+        return bool(wanted.by) and not entry.is_own_undo
     # Changes by people are selected only if the command names them.
     return bool(wanted.names or (entry.author and (wanted.by or entry.agents)))
 
 
-def _keep_created_targets(
-    changes: Sequence[RecordedChange], approved_deletions: Sequence[DeletionRecord]
-) -> list[RecordedChange]:
-    """Of an object that these changes created, select only an approved or another's deletion.
+def _check_one_namespace(names: Sequence[str], entries: Sequence[HistoryEntry]) -> None:
+    for name in names:
+        places = [entry.place for entry in entries if is_name_of_object(name, entry.place)]
+        if len({place.namespace for place in places}) > 1:
+            raise CountersignError(
+                f"{name!a} has changes in several namespaces. Choose one with -n NAMESPACE."
+            )
 
-    Otherwise creation and deletion would cancel out, as they do for an agent's scratch object. If
-    it replaced an earlier object, that one is restored instead.
+
+def _keep_latest_of_each_name(
+    context: Context, wanted: HistoryFilter, changes: Sequence[RecordedChange]
+) -> list[RecordedChange]:
+    """An object's name selects only its latest stored change. An undo run's name selects all."""
+    places = (change.entry.place for change in changes)
+    live = try_reading_live_objects(context.cluster, places).found
+    meant = set()
+    for change in changes:
+        if change.selected and change.entry.undo_run and change.entry.undo_run in wanted.names:
+            meant.add(change.entry.name)
+    for group in group_changes_by_object(changes):
+        stored = select_changes_persisted_by_api_server(group, live[group[-1].entry.place] or {})
+        selected = [change.entry for change in stored if change.selected]
+        for name in wanted.names:
+            matching = [entry.name for entry in selected if wanted.matches_name(name, entry)]
+            meant.update(matching[-1:])
+    return [change._replace(selected=change.entry.name in meant) for change in changes]
+
+
+def find_created_objects_to_keep(
+    entries: Iterable[HistoryEntry], records: Sequence[DeletionRecord]
+) -> set[str]:
+    """Returns the UIDs of the objects that return although the `entries` also created them.
+
+    Usually a creation and a deletion cancel out, as they do for an agent's scratch object. They do
+    not if the deletion was approved, or was somebody else's. If the object replaced an earlier one,
+    that one is restored instead.
     """
-    approved = {
-        uid
-        for record in approved_deletions
-        if record.scope and not record.is_namespace
-        for uid in record.scope.uids
-    }
+    approved: set[str] = set()
+    for record in records:
+        if record.scope and not record.is_namespace:
+            approved |= record.scope.uids
+    by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    for entry in sorted(entries, key=lambda entry: entry.at):
+        by_object[entry.place.display_name].append(entry)
     kept = set()
-    for group in group_changes_by_object(each for each in changes if each.selected):
-        creation = group[0].entry
+    for creation, *later in by_object.values():
         if creation.operation != CREATE:
             continue
-        for entry in (change.entry for change in group):
+        for entry in later:
             if entry.operation != DELETE or entry.uid != creation.uid:
                 continue
             is_by_another = entry.author not in ("", creation.author)
             if is_by_another or entry.is_approved or entry.uid in approved:
                 kept.add(entry.uid)
-    result = []
-    for change in changes:
-        is_kept = change.entry.uid in kept and change.entry.operation != DELETE
-        result.append(change._replace(selected=change.selected and not is_kept))
-    return result
+    return kept

@@ -11,14 +11,8 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from countersign.cli.program_name import get_program_name
-from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.read.claims import is_bound
-from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind, read_volumes_of
-from countersign.features.undo.cli.select.deletions import (
-    check_not_discarded,
-    select_executed,
-)
-from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.kube.document import JsonObject, get_name, get_owner_uids, get_string
 from countersign.kube.errors import CountersignError
 
@@ -55,56 +49,56 @@ ChooseDisk = Callable[[Sequence[Disk]], Disk]
 """Returns the one of a PVC name's disks that the user means. Raises CountersignError."""
 
 
-def select_disks(context: Context, name: str, choose: ChooseDisk) -> Selection:
-    """It has no records if the name means something else, such as an approved deletion.
-
-    Raises CountersignError.
-    """
-    records = context.records
-    named = find_released_records(records, name)
-    if not named and not any(name in each.volume_names for each in records):
-        return Selection(SelectionKind.DISKS, (), ())
-    check_not_discarded(named, name)
-    disks = list_disks(records, read_volumes_of(context.cluster, records))
-    chosen = _choose_disks(context, disks, named, name, choose)
-    notes = [
-        f"Also retained: {disk.description}. To restore that disk, run: {get_program_name()} undo {disk.name}"
-        for disk in disks
-        if disk.record in named and disk not in chosen and not disk.is_bound
-    ]
-    claims = [claim for each in chosen for claim in each.record.unpack_claims()]
-    return Selection(SelectionKind.DISKS, claims, [each.record for each in chosen], notes=notes)
+def is_name_of_disks(records: Sequence[DeletionRecord], name: str) -> bool:
+    """Whether the name can mean disks. Only then does `list_disk_choices` need their volumes."""
+    if find_released_records(records, name):
+        return True
+    return any(name in record.volume_names for record in records)
 
 
-def _choose_disks(
-    context: Context,
+def list_disk_choices(
+    records: Sequence[DeletionRecord],
+    executed: Sequence[DeletionRecord],
     disks: Sequence[Disk],
-    named: Sequence[DeletionRecord],
     name: str,
-    choose: ChooseDisk,
-) -> list[Disk]:
-    """Returns one disk for each PVC that the name selects."""
-    namesakes = [each for each in context.records if each.display_name == name]
-    if any(name in each.namespaces for each in named):
-        if select_executed(context.cluster, [each for each in namesakes if each.is_namespace]):
+) -> list[list[Disk]]:
+    """For each PVC that the name selects, returns the disks among which the user chooses.
+
+    The result is empty if the name is that of an approved deletion, or of one of own work.
+    """
+    named = find_released_records(records, name)
+    if any(name in record.namespaces for record in named):
+        if any(record.is_namespace and record.display_name == name for record in executed):
             return []
         named = _drop_outdated(named)
-    elif not any(name == each.display_name for each in named):
-        if namesakes:  # A volume has the name of a deleted object, which comes first.
-            return []
-        chosen = [each for each in disks if name in (each.name, each.record.name)]
-        for disk in chosen:
-            check_has_own_record(disk, "undo")
-        return chosen
-    chosen = []
-    for claim in sorted({each.display_name for each in named}):
-        found = [each for each in disks if each.claim == claim]
-        begun = [each for each in found if each.record.restoring_into]
+    elif not any(record.display_name == name for record in named):
+        if any(record.display_name == name for record in records):
+            return []  # A volume has the name of a deleted object, which comes first.
+        return [[disk] for disk in disks if name == disk.name or disk.record in named]
+    choices = []
+    for claim in sorted({record.display_name for record in named}):
+        found = [disk for disk in disks if disk.claim == claim]
+        begun = [disk for disk in found if disk.record.restoring_into]
         if len(begun) == 1:  # The user has chosen already, and repeats the command.
-            chosen += begun
-        elif found:
-            chosen.append(choose(found))
-    return [each for each in chosen if each.record.kind is RecordKind.RELEASED]
+            found = begun
+        if len(found) > 1 or any(disk.record.kind is RecordKind.RELEASED for disk in found):
+            choices.append(found)
+    return choices
+
+
+def describe_other_disks(
+    records: Sequence[DeletionRecord],
+    volumes: Mapping[str, JsonObject],
+    name: str,
+    chosen: Sequence[Disk],
+) -> list[str]:
+    """Returns a note for each released disk that has the name, and is not restored."""
+    named = find_released_records(records, name)
+    return [
+        f"Also retained: {disk.description}. To restore that disk, run: {get_program_name()} undo {disk.name}"
+        for disk in list_disks(records, volumes)
+        if disk.record in named and disk not in chosen and not disk.is_bound
+    ]
 
 
 def _drop_outdated(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
@@ -124,9 +118,13 @@ def find_released_records(records: Sequence[DeletionRecord], name: str) -> list[
 
     The name is that of a record, a PVC, a namespace or a volume.
     """
-    released = [each for each in records if each.kind is RecordKind.RELEASED]
-    found = [each for each in released if name in (each.name, each.display_name, *each.namespaces)]
-    return found or [each for each in released if name in each.volume_names]
+    released = [record for record in records if record.kind is RecordKind.RELEASED]
+    found = [
+        record
+        for record in released
+        if name in (record.name, record.display_name, *record.namespaces)
+    ]
+    return found or [record for record in released if name in record.volume_names]
 
 
 def list_disks(records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]) -> list[Disk]:
@@ -145,6 +143,8 @@ def list_disks(records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObje
 def check_has_own_record(disk: Disk, command: str) -> None:
     """Raises CountersignError for a disk of a deletion that may include more than this disk."""
     if disk.record.kind is not RecordKind.RELEASED:
-        raise CountersignError(
-            f"Nothing was changed: the volume {disk.name} is part of the deletion of {disk.record.target_description}. To {command} all of that, run: {get_program_name()} {command} {disk.record.name}"
-        )
+        raise CountersignError(explain_part_of_deletion(disk, command))
+
+
+def explain_part_of_deletion(disk: Disk, command: str) -> str:
+    return f"Nothing was changed: the volume {disk.name} is part of the deletion of {disk.record.target_description}. To {command} all of that, run: {get_program_name()} {command} {disk.record.name}"

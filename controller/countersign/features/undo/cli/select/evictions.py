@@ -11,8 +11,9 @@ from typing import Final, NamedTuple
 from countersign.api.types import DEFAULT_KEEP_DELETED
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE
-from countersign.features.undo.cli.read.history import HistoryFilter
-from countersign.features.undo.cli.select.selection import Selection
+from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import ALWAYS, CREATE, DELETE, HistoryEntry
 from countersign.features.undo.history.eviction import (
@@ -21,6 +22,7 @@ from countersign.features.undo.history.eviction import (
     UPDATES,
     parse_evictions,
 )
+from countersign.features.undo.history.evidence import RecordedChange
 
 # A volume is released only once its pods have stopped.
 _LONGEST_RELEASE: Final = timedelta(hours=1)
@@ -35,18 +37,27 @@ class _Period(NamedTuple):
     since: datetime
 
 
-def find_evicted_users(context: Context, wanted: HistoryFilter, selection: Selection) -> list[str]:
-    """The users of whose selected changes a part may be evicted. Raises KubectlError."""
+def find_evicted_users(
+    context: Context,
+    history: History,
+    wanted: HistoryFilter,
+    changes: Sequence[RecordedChange],
+    records: Sequence[DeletionRecord],
+) -> list[str]:
+    """Returns the users of whose selected changes a part may be evicted. Raises KubectlError."""
+    selected = [change for change in changes if change.selected]
+    entries = [change.entry for change in selected]
     periods = [
-        *_list_filtered_periods(context, wanted, selection),
-        *_list_cascade_periods(context.history.listed_entries, selection),
-        *_list_periods_of_disks(wanted, selection),
+        *_list_filtered_periods(context, wanted, entries),
+        *_list_cascade_periods(history, entries, records),
     ]
+    if all(change.is_from_operator for change in selected):
+        periods += _list_periods_of_disks(wanted, records)
     return _match_periods(context, periods)
 
 
 def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
-    """A sentence if the history may have evicted what the names mean, or else ""."""
+    """Returns a sentence if the history may have evicted what the names mean, or else ""."""
     since = wanted.since or context.now - DEFAULT_KEEP_DELETED
     periods = []
     for name in wanted.names:
@@ -59,12 +70,11 @@ def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
 
 
 def _list_filtered_periods(
-    context: Context, wanted: HistoryFilter, selection: Selection
+    context: Context, wanted: HistoryFilter, selected: Sequence[HistoryEntry]
 ) -> Iterator[_Period]:
-    """What `--by`, `--since` and `-n` select."""
+    """Yields what `--by`, `--since` and `-n` select."""
     if wanted.names:
         return
-    selected = [change.entry for change in selection.changes if change.selected]
     spans = [entry.until - entry.at for entry in selected]
     since = wanted.since or context.now - max(spans, default=DEFAULT_KEEP_DELETED)
     # `--by` may give an agent's username, but the times are stored under the agent's name.
@@ -80,21 +90,19 @@ def _list_filtered_periods(
 
 
 def _list_cascade_periods(
-    listed: Sequence[HistoryEntry], selection: Selection
+    history: History, selected: Sequence[HistoryEntry], records: Sequence[DeletionRecord]
 ) -> Iterator[_Period]:
-    """What went with the selected deletions. It counts for whoever began the whole cascade."""
-    selected = [change.entry for change in selection.changes if change.selected]
+    """Yields what went with the selected deletions. It counts for whoever began the cascade."""
     # An approved namespace has all its contents in its own part of the history.
-    approved = {
-        record.target_uid for record in selection.records if record.is_namespace and record.scope
-    }
+    approved = {record.target_uid for record in records if record.is_namespace and record.scope}
     deleted = {
         entry.uid
         for entry in selected
         if entry.operation == DELETE and approved.isdisjoint((entry.uid, entry.namespace_uid))
     }
     deleted -= {entry.uid for entry in selected if entry.operation == CREATE}
-    cascades = Cascades([*listed, *selected])
+    scope = build_scope(entry.place.effective_namespace for entry in selected)
+    cascades = Cascades([*history.list_entries(scope), *selected])
     for root in cascades.roots:
         causes = filter(cascades.has_effects, cascades.expand([root]))
         if not root.author or deleted.isdisjoint(cause.uid for cause in (root, *causes)):
@@ -105,11 +113,11 @@ def _list_cascade_periods(
         yield _Period(ALWAYS, root.place.effective_namespace, root.username, since)
 
 
-def _list_periods_of_disks(wanted: HistoryFilter, selection: Selection) -> Iterator[_Period]:
+def _list_periods_of_disks(
+    wanted: HistoryFilter, records: Sequence[DeletionRecord]
+) -> Iterator[_Period]:
     """If only disks are left of a namespace that the user names, its deleter is unknown."""
-    if any(change.selected and not change.is_from_operator for change in selection.changes):
-        return
-    for record in selection.records:
+    for record in records:
         for namespace in set(record.namespaces).intersection(wanted.names):
             yield _Period(ALWAYS, namespace, "", record.approved - _LONGEST_RELEASE)
 
@@ -119,10 +127,10 @@ def _match_periods(context: Context, periods: Iterable[_Period]) -> list[str]:
     for period in periods:
         key = (period.pool, period.namespace, period.user.casefold())
         starts[key] = min(period.since, starts.get(key, period.since))
-    if not (starts and context.history.namespace):
+    if not (starts and context.reader.store.namespace):
         return []
     users = set()
-    for eviction in parse_evictions(context.history.read_eviction_times()):
+    for eviction in parse_evictions(context.reader.read_eviction_times()):
         for user in (eviction.user.casefold(), ""):
             since = starts.get((eviction.pool, eviction.namespace, user))
             if since and eviction.newest >= since:

@@ -1,69 +1,199 @@
-"""Decides what the arguments of `undo` mean: retained disks, a deletion, or recorded changes."""
+"""Decides what the single NAME in `undo NAME` means: one pure function of all known facts.
 
-from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.read.history import HistoryFilter, UnknownNameError
-from countersign.features.undo.cli.select.advice import (
-    advise_on_namespace,
-    describe_contents_of_namespace,
+The list of `undo` asks the same function, so a name that it prints selects what it has listed.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from countersign.features.undo.cli.read.cascades import list_deleted_just_before, list_namesakes
+from countersign.features.undo.cli.read.history_filter import HistoryFilter, is_name_of_entry
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.cli.select.advice import advise_on_namespace
+from countersign.features.undo.cli.select.deletions import (
+    explain_discarded,
+    find_approved_deletions,
+    list_records_named,
 )
-from countersign.features.undo.cli.select.causes import (
-    select_all_deletions,
-    select_recorded_by_name,
+from countersign.features.undo.cli.select.disks import (
+    Disk,
+    explain_part_of_deletion,
+    find_released_records,
+    list_disk_choices,
+    list_disks,
 )
-from countersign.features.undo.cli.select.changes import select_changes
-from countersign.features.undo.cli.select.deletions import find_newest_deletion, select_deletion
-from countersign.features.undo.cli.select.disks import ChooseDisk, select_disks
-from countersign.features.undo.cli.select.evictions import explain_unknown_name
-from countersign.features.undo.cli.select.selection import Selection
-from countersign.kube.errors import CountersignError
+from countersign.features.undo.cli.select.name_facts import NameFacts
+from countersign.features.undo.history.entry import UPDATE, HistoryEntry
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.kube.document import get_uid, is_terminating
 
 
-def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selection:
-    """The first source that knows a single name decides what it means.
+class DeletionInHistory(NamedTuple):
+    """The history has copies of the deleted object, and of all that went with it."""
 
-    A deletion may still be running, so the result names records and causes without their contents.
-    gather.py adds those. Raises CountersignError.
+    causes: Sequence[HistoryEntry]
+    """The latest deletion of the name comes first, and then those that went together with it."""
+    records: Sequence[DeletionRecord]
+    """The records of the approved deletions among the causes."""
+    namesakes: Sequence[HistoryEntry]
+    """All deletions of the name, the oldest first."""
+    is_gone: bool
+    """Whether no object has the name now."""
+
+
+class RetainedDisks(NamedTuple):
+    choices: Sequence[Sequence[Disk]]
+    """For each PVC, the disks that have had its name. The user chooses if there are several."""
+
+
+class DeletionWithRecord(NamedTuple):
+    """Reviewers approved the deletion, or it was an agent's own work."""
+
+    record: DeletionRecord
+    older: Sequence[DeletionRecord]
+
+
+class LatestChange(NamedTuple):
+    """The latest change that `name` matches, or all changes of an undo run. There may be none."""
+
+    name: str
+
+
+class UnusableName(NamedTuple):
+    explanation: str
+
+
+Meaning = DeletionInHistory | RetainedDisks | DeletionWithRecord | LatestChange | UnusableName
+
+
+def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
+    """Returns what `undo NAME -n NAMESPACE` means. The first rule that applies decides.
+
+    1. The name of a change that is a deletion means that deletion, with all that it caused.
+    2. An object's name means its latest deletion and those of its namesakes. That holds if the
+       history has more of them than one record, and nothing has happened to the object since.
+    3. The name of a PVC, a namespace or a volume means its disks that are always retained.
+    4. The name of a deletion record, or of its target, means the latest executed such deletion.
+    5. The name of a namespace whose approval was not used means nothing.
+    6. The name of a change request without a record means the deletion that it allowed.
+    7. Any other name means the latest change that it matches.
+
+    Rules 1 and 2 leave an agent's ordinary deletion to the later ones.
     """
-    if context.options.all_deletions:
-        return select_all_deletions(context, wanted)
-    try:
-        if len(wanted.names) != 1 or wanted.by or wanted.since:
-            return select_changes(context, wanted)
-        return select_recorded_by_name(context, wanted) or _select_by_name(context, wanted, choose)
-    except UnknownNameError as error:
-        if eviction := explain_unknown_name(context, wanted):
-            raise UnknownNameError(f"{error}\n{eviction}") from None
-        raise
-
-
-def _select_by_name(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selection:
-    name = f"{wanted.namespace}/{wanted.names[0]}".lstrip("/")
-    disks = select_disks(context, name, choose)
-    if disks.records:
-        return disks
-    record, notes = find_newest_deletion(context.cluster, context.records, name)
-    if record:
-        selection = select_deletion(context, record)
-    else:
-        selection = _select_latest_change(context, wanted, name)
-    return selection._replace(notes=[*disks.notes, *notes])
-
-
-def _select_latest_change(context: Context, wanted: HistoryFilter, name: str) -> Selection:
-    records = context.records
-    for unused in records:
-        if unused.is_namespace and name in (unused.name, unused.display_name):
-            raise CountersignError(
+    qualified = HistoryFilter(namespace=namespace).qualify(name)
+    deletion = _find_latest_deletion(facts, name)
+    if deletion and not _is_ordinary_change(facts, deletion):
+        # 1.
+        if is_name_of_entry(name, deletion.causes[0]):
+            return deletion
+        # 2.
+        if not (_is_one_record(facts, deletion) or _is_outdated(facts, name, deletion)):
+            return _require_one_namespace(name, deletion)
+    # 3.
+    released = find_released_records(facts.records, qualified)
+    if released and all(record.is_discarded for record in released):
+        return UnusableName(explain_discarded(qualified))
+    disks = list_disks(facts.records, facts.volumes)
+    if choices := list_disk_choices(facts.records, facts.executed, disks, qualified):
+        return _require_own_records(choices)
+    # 4.
+    if executed := list_records_named(facts.executed, qualified):
+        if executed[0].is_discarded:
+            return UnusableName(explain_discarded(executed[0].target_description))
+        return DeletionWithRecord(executed[0], executed[1:])
+    # 5.
+    for unused in list_records_named(facts.records, qualified):
+        if unused.is_namespace:
+            return UnusableName(
                 f"Nothing was deleted with the approval for {unused.target_description}, or it is restored. {advise_on_namespace(unused.display_name)}"
             )
-    try:
-        selection = select_changes(context, wanted)
-    except UnknownNameError:
-        if advice := describe_contents_of_namespace(context.history, records, name):
-            raise UnknownNameError(
-                f"There is no deletion of a namespace {name} to undo. {advice}"
-            ) from None
-        raise
-    if advice := describe_contents_of_namespace(context.history, records, name):
-        advice = f"This command concerned only the object {name} itself. {advice}"
-    return selection._replace(advice=advice)
+    # 6.
+    if name in facts.approved:
+        return LatestChange(facts.approved[name].name)
+    # 7.
+    return LatestChange(name)
+
+
+def _list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
+    """Returns those of the name, the oldest first, without the attempts that an object survived."""
+    deletions = []
+    for entry in facts.entries[name]:
+        if facts.cascades.deletions.get(entry.uid) != entry:
+            continue
+        live = facts.live[entry.place]
+        has_survived = live and get_uid(live) == entry.uid and not is_terminating(live)
+        if not has_survived:
+            deletions.append(entry)
+    return deletions
+
+
+def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | None:
+    """Returns None if the history has no executed deletion of the name."""
+    deletions = _list_executed_deletions(facts, name)
+    if not deletions:
+        return None
+    last = deletions[-1]
+    causes = list_namesakes(last, deletions)
+    records = []
+    if _has_several_kinds(causes):
+        records = find_approved_deletions(facts.records, causes)
+    elif last.place.qualified_resource == "namespaces":
+        causes = list_deleted_just_before(last, facts.cascades.roots)
+    return DeletionInHistory(causes, records, deletions, is_gone=not facts.live[last.place])
+
+
+def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:
+    """Whether objects of other kinds had the same name as the first."""
+    first = causes[0].place
+    return any(
+        cause.place != first and cause.place.namespaced_name == first.namespaced_name
+        for cause in causes
+    )
+
+
+def _is_ordinary_change(facts: NameFacts, deletion: DeletionInHistory) -> bool:
+    """Whether `recordDeletions: Always` adds nothing to it, and it has no approved namesake."""
+    if deletion.records:
+        return False
+    return not any(entry.always for entry in facts.cascades.expand(deletion.causes))
+
+
+def _is_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
+    """Whether one deletion record stands for all of it, so that rule 3 or 4 applies."""
+    if _has_several_kinds(deletion.causes):
+        return False
+    last = deletion.causes[0]
+    is_only_claims = all(cause.place.qualified_resource == CLAIMS for cause in deletion.causes)
+    for record in facts.records:
+        is_disk = is_only_claims and record.kind is RecordKind.RELEASED
+        if record.target_uid == last.uid and (is_disk or record.includes(last)):
+            return True
+    return False
+
+
+def _is_outdated(facts: NameFacts, name: str, deletion: DeletionInHistory) -> bool:
+    """Whether the name has since had an update, or another deletion that was not recorded."""
+    last = deletion.causes[0]
+    if deletion.is_gone and last.name in facts.undone:
+        return True
+    for entry in facts.entries[name]:
+        is_update = entry.operation == UPDATE and entry.place.namespace and not entry.undo_run
+        if is_update and entry.at > last.at:
+            return True
+    return False
+
+
+def _require_one_namespace(name: str, deletion: DeletionInHistory) -> Meaning:
+    if len({entry.place.namespace for entry in deletion.namesakes}) > 1:
+        return UnusableName(
+            f"{name!a} was deleted in several namespaces. Choose one with -n NAMESPACE."
+        )
+    return deletion
+
+
+def _require_own_records(choices: Sequence[Sequence[Disk]]) -> Meaning:
+    """A volume that is part of a larger deletion cannot be restored alone."""
+    for disks in choices:
+        if len(disks) == 1 and disks[0].record.kind is not RecordKind.RELEASED:
+            return UnusableName(explain_part_of_deletion(disks[0], "undo"))
+    return RetainedDisks(choices)

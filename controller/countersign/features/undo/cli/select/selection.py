@@ -1,10 +1,11 @@
-"""What is to come back. Every source produces this one type."""
+"""What the user has asked for. plan/joins.py adds what comes with it."""
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from types import MappingProxyType
 from typing import NamedTuple
 
+from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
@@ -12,46 +13,34 @@ from countersign.features.undo.history.evidence import RecordedChange
 
 
 class SelectionKind(Enum):
-    """What the user has asked for."""
-
     CHANGES = auto()
     DELETION = auto()
-    """The one deletion in `Selection.records`."""
+    """The user has named the one deletion in `Selection.records`."""
     DISKS = auto()
-    """Volumes that `retainVolumes: Always` has retained, without the objects that used them."""
-
-
-class Recorded(NamedTuple):
-    """The deletions in a namespace, or in all if it is "", and those that the user means."""
-
-    namespace: str
-    cascades: Cascades
-    causes: Sequence[HistoryEntry] = ()
-    """Each is restored with all that it caused."""
-    is_gone_again: bool = False
-    """Whether what an earlier undo restored of them has been deleted with the named object."""
+    """The user has named volumes that `retainVolumes: Always` retains, and none of their users."""
 
 
 class Selection(NamedTuple):
-    subject: SelectionKind
-    changes: Sequence[RecordedChange]
-    records: Sequence[DeletionRecord]
-    """The deletions that are restored as a whole."""
+    kind: SelectionKind
+    history: History
+    changes: Sequence[RecordedChange] = ()
+    """The changes that the arguments match, and others of the same objects as evidence."""
+    records: Sequence[DeletionRecord] = ()
+    """These deletions are restored as a whole."""
+    causes: Sequence[HistoryEntry] = ()
+    """Each of these deletions is restored with all that `cascades` says it has caused."""
+    cascades: Cascades = Cascades(())
+    is_gone_again: bool = False
+    """Whether the named object is absent, so that what an earlier run restored has gone with it."""
+    notes: Sequence[str] = ()
+    """They say how the arguments were understood, before anything is awaited."""
+    warnings: Sequence[str] = ()
+    """They are printed after the notes."""
+    advice: str = ""
+    """It says how to undo what the user may also have meant."""
+
+    # gather.py sets the following fields, once it has waited.
     unfinished: Mapping[ObjectLocation, str] = MappingProxyType({})
     """The objects whose deletion Kubernetes does not finish, each with the error."""
-    advice: str = ""
-    """How to undo what the user may also have meant."""
-    evicted: Sequence[str] = ()
-    """The users of whose selected changes the history may have evicted a part."""
-    partial_namespaces: Sequence[str] = ()
-    """The deleted namespaces of whose contents the history has missed a part."""
-
-    recorded: Recorded | None = None
-    """None if the selection did not need the entries of `recordDeletions: Always`."""
-    notes: Sequence[str] = ()
-    warnings: Sequence[str] = ()
-    """These two say how the arguments were understood, before anything is awaited."""
-
-    @property
-    def has_always_recorded(self) -> bool:
-        return any(each.entry.always and each.selected for each in self.changes)
+    deleted_namespaces: Sequence[HistoryEntry] = ()
+    """The deletions of namespaces among the causes and their effects."""

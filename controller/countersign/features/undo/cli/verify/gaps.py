@@ -1,58 +1,132 @@
 """Finds what stays lost even if every step succeeds."""
 
-from collections.abc import Sequence
-from typing import NamedTuple
+from collections.abc import Iterator, Sequence
 
 from countersign.api.data_owners import deletes_data_with_object, describe_data_deleted_with_object
+from countersign.api.names import MANUAL
 from countersign.api.types import GroupResource
+from countersign.cli.program_name import get_program_name
 from countersign.decision.undo_window import UNRETAINABLE_KINDS
+from countersign.features.undo.cli.plan.contents import find_unrecorded_claims
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import get_token_account_uid
 from countersign.kube.document import JsonObject, get_mapping
-
-
-class Gaps(NamedTuple):
-    data: Sequence[str]
-    """What controllers deleted with their objects (decision/undo_window.py). These start empty."""
-    objects: Sequence[str]
-    """What the history did not record."""
-    metadata: Sequence[str]
-    """What was too large to be saved of a PVC or its namespace."""
-    bare_claims: Sequence[str]
-    """The PVCs of which an older version saved only the labels. They may have had nothing else."""
-    tokens: Sequence[str]
-    """The Secrets that return with a new ServiceAccount token."""
-    copies: Sequence[UndoStep]
-    """The steps that leave selected copies unrestored."""
-    evicted: Sequence[str]
-    partial_namespaces: Sequence[str]
-    """These two come from the Selection."""
-
-    @property
-    def is_anything_missing(self) -> bool:
-        unrecorded = self.objects or self.evicted or self.partial_namespaces
-        return bool(unrecorded or self.data or self.metadata or self.tokens or self.copies)
+from countersign.kube.times import format_time
 
 
 def find_gaps(
-    selection: Selection, steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
-) -> Gaps:
-    """`records` are all deletion records."""
-    sources = {each.entry.name for step in steps for each in step.deletions}
-    used = [each for each in records if each.name in sources]
-    released = [each for each in used if each.kind is RecordKind.RELEASED]
-    return Gaps(
-        data=list_lost_data(steps),
-        objects=[message for each in selection.records for message in each.lost],
-        metadata=[part for each in used for part in each.omitted or ()],
-        bare_claims=[each.display_name for each in released if each.omitted is None],
-        tokens=[each.place.namespaced_name for each in steps if _is_dead_token(each)],
-        copies=[step for step in steps if step.unrestored],
-        evicted=selection.evicted,
-        partial_namespaces=selection.partial_namespaces,
+    selection: Selection,
+    steps: Sequence[UndoStep],
+    records: Sequence[DeletionRecord],
+    evicted: Sequence[str],
+) -> list[UndoFinding]:
+    """`records` are all deletion records. The history has evicted changes of the `evicted` users."""
+    return [
+        *_find_gaps_in_history(selection, records, evicted),
+        *_find_unrestored_copies(steps),
+        *_find_lost_contents(steps),
+        *_find_unsaved_metadata(steps, records),
+    ]
+
+
+def _find_gaps_in_history(
+    selection: Selection, records: Sequence[DeletionRecord], evicted: Sequence[str]
+) -> Iterator[UndoFinding]:
+    for record in selection.records:
+        for message in record.lost:
+            description = f"Missing from the history, so restore it from your own manifests or backups: {message}"
+            yield UndoFinding(message, FindingCause.NOT_IN_HISTORY, description, is_failure=True)
+    for user in evicted:
+        yield UndoFinding(
+            "",
+            FindingCause.EVICTED,
+            f"The history was full, and has evicted copies of what {user} deleted or changed.",
+            "Objects may be missing, so compare the result with your own manifests or backups.",
+            is_failure=True,
+        )
+    for namespace in selection.deleted_namespaces:
+        has_missed_claims = find_unrecorded_claims(namespace, selection.cascades, records)
+        if has_missed_claims or not _has_default_account(selection.cascades.expand([namespace])):
+            yield UndoFinding(
+                namespace.place.display_name,
+                FindingCause.PARTIAL_NAMESPACE,
+                f"The history has only a part of what was in namespace {namespace.place.name}.",
+                f"Apply the rest from your own manifests or backups. `{get_program_name()} undo` lists any further disks.",
+                is_failure=True,
+            )
+
+
+def _has_default_account(entries: Sequence[HistoryEntry]) -> bool:
+    """Every namespace has one, so its absence shows that the webhook has missed deletions."""
+    return any(
+        (entry.place.resource, entry.place.name) == ("serviceaccounts", "default")
+        for entry in entries
     )
+
+
+def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+    for step in steps:
+        for deletion in step.unrestored:
+            why = "The selected changes created it, but it was not only its creator's work."
+            command = f"{get_program_name()} undo {deletion.entry.name}"
+            if step.wanted or step.live:
+                why = "Another version has its name."
+                command += " --replace"
+            yield UndoFinding(
+                step.place.display_name,
+                FindingCause.COPY_NOT_RESTORED,
+                f"Not restored: {step.place.display_name} as it was deleted at {format_time(deletion.entry.at)}. {why}",
+                f"To restore this copy, run: {command}",
+                is_failure=True,
+            )
+
+
+def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+    for step in filter(_is_dead_token, steps):
+        yield UndoFinding(
+            step.place.display_name,
+            FindingCause.DEAD_TOKEN,
+            f"The old token in Secret {step.place.namespaced_name} no longer works.",
+            "Kubernetes writes a new one into the restored Secret: give that to whatever logged in with the old one.",
+            is_failure=True,
+        )
+    for data in list_lost_data(steps):
+        yield UndoFinding(
+            data,
+            FindingCause.DATA_LOST,
+            f"The data is gone: this undo does not restore {data}.",
+            f"Restore it from your own backups. If the environment retains volumes always, `{get_program_name()} undo` lists their disks.",
+            is_failure=True,
+        )
+
+
+def _find_unsaved_metadata(
+    steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
+) -> Iterator[UndoFinding]:
+    """Yields what the records from which PVCs are restored have not saved of them."""
+    sources: set[str] = set()
+    for step in steps:
+        sources.update(deletion.entry.name for deletion in step.deletions)
+    for record in records:
+        if record.name not in sources:
+            continue
+        for part in record.omitted or ():
+            description = (
+                f"Too large to be saved, so add it yourself before you apply any manifest: {part}"
+            )
+            yield UndoFinding(part, FindingCause.METADATA_LOST, description, is_failure=True)
+        # That is no failure, because the PVC may have had nothing but labels.
+        if record.kind is RecordKind.RELEASED and record.omitted is None:
+            yield UndoFinding(
+                f"the annotations and requested size of PVC {record.display_name}",
+                FindingCause.BARE_CLAIM,
+                f"An older version retained PVC {record.display_name}, and did not save its annotations, owner or requested size.",
+                f"Add its annotations before you apply any manifest. Without them, Helm refuses the PVC, and a database's operator may initialise the disk again: {MANUAL}reference/change-history.md#retained-volumes",
+            )
 
 
 def _is_dead_token(step: UndoStep) -> bool:
@@ -60,6 +134,7 @@ def _is_dead_token(step: UndoStep) -> bool:
 
 
 def list_lost_data(steps: Sequence[UndoStep]) -> list[str]:
+    """Names what controllers have deleted with their objects (decision/undo_window.py)."""
     lost = []
     for step in steps:
         kind = GroupResource(step.place.group, step.place.resource)
@@ -71,7 +146,7 @@ def list_lost_data(steps: Sequence[UndoStep]) -> list[str]:
 
 
 def _deletes_data(kind: GroupResource, deleted: JsonObject) -> bool:
-    """False where the deleted object told its controller to leave what it had deployed."""
+    """It is false if the deleted object told its controller to leave what it had deployed."""
     spec = get_mapping(deleted, "spec")
     match str(kind):
         case "applicationsets.argoproj.io":

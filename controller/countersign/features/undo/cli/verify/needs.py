@@ -1,18 +1,34 @@
-"""Judges the result of an undo by what its objects need, and finds the copies of what is absent."""
+"""Judges an undo by what its objects need. The functions raise KubectlError."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient
+from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds, check_needs, find_unmet_needs
+from countersign.features.undo.cli.plan.helm_storage import LIMITS, parse_revision_name
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
-from countersign.features.undo.cli.plan.needs import Need
+from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.words import format_truncated_list
 
 _POLL_SECONDS: Final = 1
 _MAX_POLLS: Final = 8
+_MAX_LISTED: Final = 5
+_RELATIONS: Final = {
+    Relation.PODS: "which the pods of {} use",
+    Relation.OWNER: "which owned {}",
+    Relation.DEFINITION: "which defines the kind of {}",
+    Relation.ENDPOINTS: "without which {} has no backend",
+}
+_FROM_MANIFESTS: Final = "The history has no copy, so create it from your own manifests or backups."
+_LOOK_AGAIN: Final = "To look for a copy in the history, run the same command again."
 
 
 def verify_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeeds:
@@ -25,19 +41,93 @@ def verify_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeed
             break
         time.sleep(_POLL_SECONDS)
         again = check_needs(cluster, unmet.absent, ())
-        unmet = unmet._replace(
-            absent=again.absent, unreadable=[*unmet.unreadable, *again.unreadable]
-        )
+        unreadable = [*unmet.unreadable, *again.unreadable]
+        unmet = unmet._replace(absent=again.absent, unreadable=unreadable)
     return unmet
 
 
-def find_copies(context: Context, needs: Sequence[Need]) -> Mapping[Need, str]:
-    """The names of the history entries that would meet these needs. Raises KubectlError."""
-    if not needs:
-        return {}
-    copies = NeededCopies(context, {need.place.effective_namespace for need in needs})
-    names = {}
+def explain_unmet_needs(context: Context, history: History, unmet: UnmetNeeds) -> list[UndoFinding]:
+    of_releases = [need for need in unmet.absent if need.relation is Relation.RELEASE]
+    listed = {need.place for need in of_releases}
+    others = [need for need in unmet.absent if need.place not in listed]
+    return [
+        *_explain_releases(of_releases),
+        *_explain_objects(context, history, others),
+        *_explain_unchecked(unmet),
+    ]
+
+
+def _explain_releases(needs: Sequence[Need]) -> Iterator[UndoFinding]:
+    """The remedy is no Helm command, since whoever runs one lends it their permissions."""
+    by_release: defaultdict[str, list[Need]] = defaultdict(list)
     for need in needs:
+        release, _ = parse_revision_name(need.revision or need.needed_by)
+        by_release[release].append(need)
+    for release, own in by_release.items():
+        remedy = ""
+        if any(need.is_required for need in own):
+            remedy = f"Ask the owner of the release {release} to deploy it again with their own permissions. Do not repair it with yours, because Helm acts on stored revisions that the namespace's users can write."
+        for need in own:
+            name = need.place.display_name
+            description = (
+                f"{_get_heading(need.is_required)} {name}, which the Helm release {release} lists."
+            )
+            cause = FindingCause.ABSENT_FROM_RELEASE
+            yield UndoFinding(name, cause, description, remedy, is_failure=need.is_required)
+
+
+def _explain_objects(
+    context: Context, history: History, needs: Sequence[Need]
+) -> Iterator[UndoFinding]:
+    by_object: defaultdict[ObjectLocation, list[Need]] = defaultdict(list)
+    for need in needs:
+        by_object[need.place].append(need)
+    remedies = _find_remedies(context, history, needs)
+    for place, own in sorted(by_object.items()):
+        first = own[0]
+        users = {need.needed_by.display_name for need in own if need.relation is first.relation}
+        relation = _RELATIONS[first.relation].format(
+            format_truncated_list(sorted(users), _MAX_LISTED)
+        )
+        is_required = any(need.is_required for need in own)
+        yield UndoFinding(
+            place.display_name,
+            FindingCause.NEED_ABSENT,
+            f"{_get_heading(is_required)} {place.display_name}, {relation}.",
+            remedies[first],
+            is_failure=is_required,
+        )
+
+
+def _find_remedies(context: Context, history: History, needs: Sequence[Need]) -> dict[Need, str]:
+    """The history covers what was absent while planning, and perhaps not what has gone since."""
+    remedies = dict.fromkeys(needs, _LOOK_AGAIN)
+    covered = [need for need in needs if history.covers_namespace(need.place.effective_namespace)]
+    copies = NeededCopies(context, history, covered)
+    for need in covered:
+        remedies[need] = _FROM_MANIFESTS
         if entry := copies.find_latest(need):
-            names[need] = entry.name
-    return names
+            remedies[need] = f"To restore it, run: {get_program_name()} undo {entry.name}"
+    return remedies
+
+
+def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
+    if unreadable := sorted({need.place.display_name for need in unmet.unreadable}):
+        names = format_truncated_list(unreadable, _MAX_LISTED)
+        yield UndoFinding(
+            names,
+            FindingCause.NEED_NOT_CHECKED,
+            f"Warning: the restored objects need these, which undo could not read with your credentials: {names}.",
+            "Ask a cluster administrator to check that they exist.",
+        )
+    for place in unmet.too_large:
+        yield UndoFinding(
+            place.display_name,
+            FindingCause.NEED_NOT_CHECKED,
+            f"Not checked: {place.display_name} holds a Helm release of more than {LIMITS}.",
+            "Ask the release's owner to check its status, and that all its objects exist.",
+        )
+
+
+def _get_heading(is_required: bool) -> str:
+    return "Missing:" if is_required else "Warning: there is no"

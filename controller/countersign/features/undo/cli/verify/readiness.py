@@ -5,13 +5,12 @@ It polls only the workloads. Their pods and Events are read less often, to expla
 """
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.needs import list_needs
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -29,10 +28,10 @@ from countersign.features.undo.cli.verify.rollouts import (
     index_warnings,
 )
 from countersign.features.undo.cli.verify.steps import StepResult
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import JsonObject, get_mapping
-from countersign.kube.durations import render_duration
 from countersign.kube.words import format_truncated_list
 
 _POLL_SECONDS: Final = 1
@@ -46,51 +45,61 @@ class _Unready(NamedTuple):
     """Empty if it is gone, or cannot be read."""
 
 
-def check_readiness(context: Context, outcomes: Sequence[StepResult]) -> bool:
-    """Returns false if the user has asked to wait, and a workload was not ready in time."""
-    terminal = context.terminal
-    steps = [outcome.planned for outcome in outcomes if _is_in_previous_state(outcome)]
-    workloads = [step.place for step in steps if step.place.qualified_resource in WORKLOADS]
-    _name_suspended_jobs(terminal, steps)
-    if context.options.wait is None:
-        if workloads:
-            terminal.print_line(
-                "The workloads' readiness was not checked. To wait for it, run the same command with --wait."
-            )
-        return True
-    _name_custom_resources(terminal, steps)
-    workloads = sorted({*workloads, *_find_needed_workloads(context.cluster, steps)})
-    if not workloads:
-        terminal.print_line("No workload was restored or reverted, so there is none to wait for.")
-        return True
-    unready = _wait_for_workloads(context, workloads, context.options.wait)
-    progress = f"Workloads ready: {len(workloads) - len(unready)} of {len(workloads)}"
-    if not unready:
-        terminal.print_line(f"{progress}.")
-        return True
+def list_unawaited(results: Sequence[StepResult], *, will_wait: bool) -> Iterator[UndoFinding]:
+    """Yields a finding for the restored objects whose readiness this run does not check."""
+    steps = _list_restored(results)
+    yield from _find_suspended_jobs(steps)
+    if will_wait:
+        yield from _find_custom_resources(steps)
+    elif any(step.place.qualified_resource in WORKLOADS for step in steps):
+        yield UndoFinding(
+            "",
+            FindingCause.NOT_AWAITED,
+            "The workloads' readiness was not checked.",
+            "To wait for it, run the same command with --wait.",
+        )
+
+
+def wait_for_readiness(
+    context: Context, results: Sequence[StepResult], timeout: timedelta
+) -> tuple[int, list[UndoFinding]]:
+    """Returns the number of workloads, and a finding for each that is not ready in time."""
+    steps = _list_restored(results)
+    workloads = {step.place for step in steps if step.place.qualified_resource in WORKLOADS}
+    workloads.update(_find_needed_workloads(context.cluster, steps))
+    unready = _wait_for_workloads(context, sorted(workloads), timeout)
     causes = _read_causes(context.cluster, unready)
+    findings = []
     for place in sorted(unready):
-        explanation = f" {unready[place].state}. {causes.get(place, '')}".rstrip()
-        terminal.print_line(style_yellow(f"Not ready: {place.display_name}:"), explanation)
-    waited = render_duration(context.options.wait)
-    terminal.print_line(
-        style_yellow(f"{progress}, after {waited}. To wait again, run the same command.")
-    )
-    return False
+        description = f"Not ready: {place.display_name}: {unready[place].state}."
+        findings.append(
+            UndoFinding(
+                place.display_name,
+                FindingCause.NOT_READY,
+                description,
+                causes.get(place, ""),
+                is_failure=True,
+            )
+        )
+    return len(workloads), findings
 
 
-def _is_in_previous_state(outcome: StepResult) -> bool:
-    """Whether the object exists as it was before, through this run or an earlier one."""
-    step = outcome.planned
-    if not outcome.is_done or step.action is UndoAction.DELETE:
-        return False
-    return step.writes or (step.action is UndoAction.NOTHING and bool(step.live))
+def _list_restored(results: Sequence[StepResult]) -> list[UndoStep]:
+    """Returns the steps whose objects are as they were before, through this run or an earlier one."""
+    steps = []
+    for result in results:
+        step = result.planned
+        if not result.is_done or step.action is UndoAction.DELETE:
+            continue
+        if step.writes or (step.action is UndoAction.NOTHING and step.live):
+            steps.append(step)
+    return steps
 
 
 def _find_needed_workloads(
     cluster: KubectlClient, steps: Sequence[UndoStep]
 ) -> list[ObjectLocation]:
-    """The existing owners and workloads of Helm releases.
+    """Returns the existing owners, and the existing workloads of Helm releases.
 
     A plan has them only while they are absent, so a repeated command would not wait for them.
     """
@@ -105,7 +114,7 @@ def _find_needed_workloads(
     return [place for place, workload in found.items() if workload]
 
 
-def _name_suspended_jobs(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
+def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     names = []
     for step in steps:
         if step.place.qualified_resource != "jobs.batch" or not step.deletions:
@@ -116,14 +125,17 @@ def _name_suspended_jobs(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
     if not names:
         return
     namespace, _, name = min(names).partition("/")
-    terminal.print_line(
-        f"These Jobs are suspended, so that they do not run again, and are not awaited: {format_truncated_list(sorted(names), _MAX_LISTED)}. "
-        "A Helm upgrade that waits can time out on a suspended Job of its release. "
-        f"""To run one again: kubectl -n {namespace} patch job {name} -p '{{"spec":{{"suspend":false}}}}'"""
+    listed = format_truncated_list(sorted(names), _MAX_LISTED)
+    yield UndoFinding(
+        listed,
+        FindingCause.NOT_AWAITED,
+        f"These Jobs are suspended, so that they do not run again, and are not awaited: {listed}. "
+        "A Helm upgrade that waits can time out on a suspended Job of its release.",
+        f"""To run one again: kubectl -n {namespace} patch job {name} -p '{{"spec":{{"suspend":false}}}}'""",
     )
 
 
-def _name_custom_resources(terminal: Terminal, steps: Sequence[UndoStep]) -> None:
+def _find_custom_resources(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     """They return with their old status, which says nothing about the present."""
     names = []
     for step in steps:
@@ -132,7 +144,8 @@ def _name_custom_resources(terminal: Terminal, steps: Sequence[UndoStep]) -> Non
             names.append(step.place.display_name)
     if names:
         listed = format_truncated_list(sorted(names), _MAX_LISTED)
-        terminal.print_line(f"The readiness of custom resources is not checked: {listed}.")
+        description = f"The readiness of custom resources is not checked: {listed}."
+        yield UndoFinding(listed, FindingCause.NOT_AWAITED, description)
 
 
 def _wait_for_workloads(

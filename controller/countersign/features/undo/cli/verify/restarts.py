@@ -11,6 +11,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.verify.steps import StepResult
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.fields import VALUE_MAPS
 from countersign.kube.document import get_mapping, get_name, get_string
@@ -22,11 +23,24 @@ _REFERENCES: Final = {
 }
 
 
-def find_workloads_to_restart(
-    cluster: KubectlClient, outcomes: Sequence[StepResult]
+def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> list[UndoFinding]:
+    workloads = _find_workloads_to_restart(cluster, results)
+    if not workloads:
+        return []
+    lines = ["To restart them, run:"]
+    for place in workloads:
+        kind = place.resource.removesuffix("s")
+        lines.append(f"  kubectl -n {place.namespace} rollout restart {kind}/{place.name}")
+    names = ", ".join(place.display_name for place in workloads)
+    description = "Running pods may not have the values of the restored ConfigMaps and Secrets."
+    return [UndoFinding(names, FindingCause.STALE_PODS, description, "\n".join(lines))]
+
+
+def _find_workloads_to_restart(
+    cluster: KubectlClient, results: Sequence[StepResult]
 ) -> list[ObjectLocation]:
     """It leaves out those that the user may not list."""
-    written = [each.planned for each in outcomes if each.planned.writes and not each.has_failed]
+    written = [each.planned for each in results if each.planned.writes and not each.has_failed]
     restored = {each.place for each in written if _changes_values(each)}
     restarted = {each.place for each in written if _starts_new_pods(each)}
     namespaces = {each.namespace for each in restored}

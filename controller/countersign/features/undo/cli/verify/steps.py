@@ -13,6 +13,7 @@ from countersign.features.undo.cli.read.live import (
     is_deleted,
     try_reading_live_objects,
 )
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_uid, is_terminating
 
@@ -33,13 +34,21 @@ def verify_steps(
 ) -> list[StepResult]:
     written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
     live = try_reading_live_objects(cluster, written)
-    outcomes = []
+    results = []
     for step in steps:
         remaining = failed.get(step.place, step)
         if step.place in written:
             remaining = _verify_step(step, live)
-        outcomes.append(StepResult(step, remaining, has_failed=step.place in failed))
-    return outcomes
+        results.append(StepResult(step, remaining, has_failed=step.place in failed))
+    return results
+
+
+def explain_obstacles(step: UndoStep, cause: FindingCause) -> UndoFinding:
+    name = step.place.display_name
+    obstacles = "; ".join(note.text for note in step.obstacles)
+    remedies = [f"{note.cause.remedy}." for note in step.obstacles if note.cause.remedy]
+    description = f"Not undone: {name}: {obstacles}."
+    return UndoFinding(name, cause, description, " ".join(remedies), is_failure=True)
 
 
 def _verify_step(step: UndoStep, live: LiveObjects) -> UndoStep:

@@ -1,0 +1,146 @@
+"""Lists the deletions that can be undone, each with the arguments that select it.
+
+A row shows an object's name only if `decide_name` takes that name to mean the row.
+"""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient, run_concurrently
+from countersign.cli.terminal import Terminal
+from countersign.features.undo.cli.listing.accidents import group_into_accidents
+from countersign.features.undo.cli.listing.open_deletions import list_open_roots
+from countersign.features.undo.cli.read.cascades import format_all_deletions_flags, read_cascades
+from countersign.features.undo.cli.read.history import EVERYTHING, History
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.live import list_retained_volumes
+from countersign.features.undo.cli.read.records import DeletionRecord, list_deletion_records
+from countersign.features.undo.cli.report.deletions import (
+    AccidentRow,
+    DeletionList,
+    RecordRow,
+    describe_time_since_deletion,
+    print_deletion_list,
+)
+from countersign.features.undo.cli.select.deletions import list_entries_of_record, select_executed
+from countersign.features.undo.cli.select.name_facts import NameFacts, read_name_facts
+from countersign.features.undo.cli.select.names import (
+    DeletionInHistory,
+    DeletionWithRecord,
+    RetainedDisks,
+    decide_name,
+)
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.document import JsonObject
+from countersign.kube.times import render_time
+
+_MAX_ACCIDENTS: Final = 30
+
+
+def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: datetime) -> None:
+    """Raises CountersignError."""
+    records, volumes, reader = run_concurrently(
+        lambda: list_deletion_records(cluster, terminal),
+        lambda: list_retained_volumes(cluster),
+        lambda: HistoryReader(cluster),
+    )
+    history = reader.read(EVERYTHING)
+    cascades = read_cascades(cluster, history.list_entries(EVERYTHING))
+    accidents = group_into_accidents(list_open_roots(cluster, reader, history, cascades, records))
+    # Namespaces come first, so that other deletions do not push them off the list.
+    accidents.sort(key=lambda roots: (not roots[0].place.namespace, roots[0].at), reverse=True)
+    shown = accidents[:_MAX_ACCIDENTS]
+    executed = select_executed(cluster, reader, history, records)
+    restorable = [record for record in executed if _is_restorable(record, volumes)]
+    names = {roots[0].place.namespaced_name for roots in shown}
+    names.update(record.display_name for record in restorable)
+    facts = read_name_facts(
+        cluster,
+        history,
+        HistoryFilter(names=sorted(names)),
+        cascades=cascades,
+        records=records,
+        executed=executed,
+        approved={},
+    )
+    deletions = DeletionList(
+        accidents=_build_accident_rows(facts, shown),
+        hidden_accidents=len(accidents) - len(shown),
+        records=_build_record_rows(facts, history, restorable, volumes, now),
+    )
+    print_deletion_list(terminal, deletions, now)
+
+
+def _is_restorable(record: DeletionRecord, volumes: Mapping[str, JsonObject]) -> bool:
+    if record.is_discarded:
+        return False
+    return not record.is_undone or record.has_released_volume(volumes)
+
+
+def _build_accident_rows(
+    facts: NameFacts, accidents: Sequence[Sequence[HistoryEntry]]
+) -> list[AccidentRow]:
+    rows = []
+    taken = set()
+    for roots in accidents:
+        name = roots[0].place.namespaced_name
+        is_named = name not in taken and _list_selected(facts, name) >= {root.uid for root in roots}
+        arguments = _format_arguments(roots, is_named=is_named)
+        taken.add(arguments)
+        rows.append(AccidentRow(arguments, roots, len(facts.cascades.expand(roots))))
+    return rows
+
+
+def _format_arguments(roots: Sequence[HistoryEntry], *, is_named: bool) -> str:
+    """`is_named` means that the name of the latest deleted object selects all of these deletions."""
+    last = roots[0]
+    name = shlex.quote(last.place.namespaced_name)
+    if len(roots) == 1 or not last.place.namespace:
+        return name if is_named else last.name
+    if all(root.username == last.username for root in roots):
+        since = render_time(roots[-1].at)
+        return shlex.join(["-n", last.place.namespace, "--by", last.username, "--since", since])
+    return name if is_named else format_all_deletions_flags(roots)
+
+
+def _build_record_rows(
+    facts: NameFacts,
+    history: History,
+    records: Sequence[DeletionRecord],
+    volumes: Mapping[str, JsonObject],
+    now: datetime,
+) -> list[RecordRow]:
+    rows = []
+    taken = set()
+    for record in records:
+        name = record.display_name
+        if name in taken or record.name not in _list_selected(facts, name):
+            name = record.name
+        taken.add(name)
+        entries = [] if history.denial else list_entries_of_record(history, record)
+        deleted = describe_time_since_deletion(record, entries, volumes, now)
+        rows.append(RecordRow(name, record, deleted))
+    return rows
+
+
+def _list_selected(facts: NameFacts, name: str) -> set[str]:
+    """Returns the UIDs of the objects, and the names of the records, that `undo NAME` restores."""
+    uids: set[str] = set()
+    records: list[DeletionRecord] = []
+    match decide_name(facts, name):
+        case DeletionInHistory(causes=causes):
+            uids = {entry.uid for entry in facts.cascades.expand(causes)}
+            records = [record for record in facts.records if record.target_uid in uids]
+        case RetainedDisks(choices):
+            for disks in choices:
+                records += [disk.record for disk in disks]
+        case DeletionWithRecord(record=record):
+            records = [record]
+        case _:
+            pass
+    for record in records:
+        uids |= {record.target_uid, record.name}
+    return uids

@@ -1,0 +1,146 @@
+"""Adds to a draft what was selected, and what the selected deletions have removed (joins.py).
+
+The functions raise CountersignError.
+"""
+
+from collections.abc import Sequence
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.draft import Draft
+from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, load_cascades
+from countersign.features.undo.cli.read.claims import mounts_claim
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.records import (
+    DeletionRecord,
+    RecordKind,
+    read_targets,
+    read_volumes_of,
+)
+from countersign.features.undo.cli.select.changes import find_created_objects_to_keep
+from countersign.features.undo.cli.select.deletions import load_changes_of_record
+from countersign.features.undo.cli.select.selection import SelectionKind
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.inventory import (
+    find_objects_missing_from_history,
+    parse_inventory,
+)
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.kube.document import get_mapping
+
+
+def add_selected_changes(_: Context, draft: Draft) -> Draft:
+    return draft._replace(changes=draft.selection.changes)
+
+
+def add_contents_of_records(context: Context, draft: Draft) -> Draft:
+    selection = draft.selection
+    if selection.kind is SelectionKind.DISKS:
+        return draft
+    changes = list(draft.changes)
+    for record in selection.records:
+        contents = load_changes_of_record(context.reader, draft.history, record)
+        # Whoever has deleted it again after an undo meant to, unless the user names that deletion.
+        if selection.kind is SelectionKind.DELETION or not record.is_undone:
+            contents = _reopen_for_released_volumes(context, record, contents)
+        changes += contents
+    # A change that is loaded twice counts once, as selected if either copy is.
+    changes.sort(key=lambda change: change.selected)
+    changes = list({(change.entry.name, change.entry.place): change for change in changes}.values())
+    if not context.options.created:
+        changes = _keep_created_objects(changes, selection.records)
+    return draft._replace(changes=changes)
+
+
+def _reopen_for_released_volumes(
+    context: Context, record: DeletionRecord, changes: Sequence[RecordedChange]
+) -> list[RecordedChange]:
+    """While a volume of the deletion has no PVC, only this record can rebind it.
+
+    The PVCs and their workloads then do not count as undone, nor does anything else if the whole
+    namespace was deleted again.
+    """
+    if not record.has_released_volume(read_volumes_of(context.cluster, [record])):
+        return list(changes)
+    is_gone = record.is_namespace and not read_targets(context.cluster, [record])
+    claims = {change.entry.place for change in changes if change.entry.place.resource == CLAIMS}
+    reopened = []
+    for change in changes:
+        deleted = get_mapping(change.body, "object")
+        is_user = any(mounts_claim(deleted, claim) for claim in claims)
+        is_open = is_gone or is_user or change.entry.place in claims
+        reopened.append(change._replace(undone=change.undone and not is_open))
+    return reopened
+
+
+def _keep_created_objects(
+    changes: Sequence[RecordedChange], records: Sequence[DeletionRecord]
+) -> list[RecordedChange]:
+    """Of an object that returns although the changes created it, only the deletion is selected."""
+    selected = [change.entry for change in changes if change.selected]
+    kept = find_created_objects_to_keep(selected, records)
+    result = []
+    for change in changes:
+        is_kept = change.entry.uid in kept and change.entry.operation != DELETE
+        result.append(change._replace(selected=change.selected and not is_kept))
+    return result
+
+
+def add_cascades(context: Context, draft: Draft) -> Draft:
+    """Each change counts once."""
+    selection = draft.selection
+    changes = {(change.entry.name, change.entry.place): change for change in draft.changes}
+    for change in load_cascades(
+        context.reader, draft.history, selection.cascades, selection.causes
+    ):
+        key = (change.entry.name, change.entry.place)
+        if not (key in changes and changes[key].selected):
+            changes[key] = change._replace(undone=change.undone and not selection.is_gone_again)
+    return draft._replace(changes=list(changes.values()))
+
+
+def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
+    changes = list(draft.changes)
+    known = {change.entry.place for change in changes if change.selected}
+    for namespace in draft.selection.deleted_namespaces:
+        claims = find_unrecorded_claims(namespace, draft.selection.cascades, context.records)
+        changes += [claim for claim in claims if claim.entry.place not in known]
+        known.update(claim.entry.place for claim in claims)
+    return draft._replace(changes=changes)
+
+
+def find_unrecorded_claims(
+    namespace: HistoryEntry, cascades: Cascades, records: Sequence[DeletionRecord]
+) -> list[RecordedChange]:
+    """Returns the namespace's PVCs that the history has missed or evicted, as saved with their disks."""
+    claims = []
+    for record in records:
+        if record.kind is not RecordKind.RELEASED or record.is_discarded:
+            continue
+        if (
+            record.target_uid in cascades.deletions
+            or record.approved < namespace.at - LONGEST_PRUNE
+        ):
+            continue
+        saved = record.unpack_claims()
+        claims += [claim for claim in saved if claim.entry.namespace_uid == namespace.uid]
+    return claims
+
+
+def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
+    """Their steps restore nothing, and only report the loss."""
+    seen = []
+    for record in draft.selection.records:
+        seen += parse_inventory(record.inventory)
+    missing = find_objects_missing_from_history(seen, (change.entry for change in draft.changes))
+    known = {change.entry.place for change in draft.changes if change.selected}
+    live = try_reading_live_objects(context.cluster, {item.place for item in missing} - known)
+    lost = [
+        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[StepCause.NO_COPY.of()])
+        for place, found in live.found.items()
+        if not found
+    ]
+    return draft._replace(steps=[*draft.steps, *lost])

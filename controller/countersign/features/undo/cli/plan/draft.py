@@ -1,0 +1,74 @@
+"""A plan while objects are still joining it (joins.py). The functions raise CountersignError."""
+
+from collections.abc import Sequence
+from functools import cache, partial
+from typing import NamedTuple
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.helm import (
+    adjust_steps_for_release,
+    identify_release,
+    select_new_revisions,
+    skip_reinstalled_releases,
+)
+from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.volumes import explain_danger_to_claims
+from countersign.features.undo.cli.read.dependents import find_owners_of_claims
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.select.selection import Selection
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.kube.document import JsonObject
+
+
+class Draft(NamedTuple):
+    selection: Selection
+    history: History
+    """This is the selection's history, widened as far as the joined objects have required."""
+    changes: Sequence[RecordedChange] = ()
+    """The first steps are planned from these."""
+    steps: Sequence[UndoStep] = ()
+    checked: int = 0
+    """The number of steps whose needs have been looked for."""
+    needed: frozenset[ObjectLocation] = frozenset()
+    """The absent objects that the steps need. `--except` may name them."""
+
+
+def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
+    """Compares the changes with the live objects, and plans one step for each object."""
+    cluster = context.cluster
+    options = context.options
+    live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
+    steps = plan_undo(changes, *live, created=options.created, replace=options.replace)
+    steps = list(map(identify_release, steps))
+    new_revisions = {step.release: step for step in select_new_revisions(steps)}
+    for release, revision in new_revisions.items():
+        steps = adjust_steps_for_release(steps, release, _list_live_revisions(cluster, revision))
+    steps = skip_reinstalled_releases(steps)
+    find_owners = cache(partial(find_owners_of_claims, cluster))
+    for index, step in enumerate(steps):
+        if step.action is not UndoAction.DELETE:
+            continue
+        if danger := explain_danger_to_claims(step.live, find_owners(step.place.namespace)):
+            steps[index] = step.skip(danger, action=UndoAction.STAYS)
+    return steps
+
+
+def plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
+    """Plans steps only for the objects that are absent."""
+    return [step for step in plan_steps(context, changes) if step.action is UndoAction.RESTORE]
+
+
+def _list_live_revisions(cluster: KubectlClient, revision: UndoStep) -> list[JsonObject] | None:
+    """Returns all revisions of the step's Helm release, or None if they cannot be read."""
+    if revision.causes & {StepCause.UNREADABLE, StepCause.READ_FAILED, StepCause.MALFORMED}:
+        return None
+    selector = f"owner=helm,name={revision.release.partition('/')[2]}"
+    try:
+        return list(list_all_pages(cluster, revision.place.collection_path, selector))
+    except KubectlError:
+        return None

@@ -1,0 +1,82 @@
+"""Adds to a draft the rest of each Helm upgrade of which a part is selected (joins.py).
+
+That includes changes that `--since` and `-n` exclude. Otherwise Helm's revisions and the objects
+would disagree. The functions raise CountersignError.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from typing import Final
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.draft import Draft, plan_steps
+from countersign.features.undo.cli.plan.helm import HelmUpgrade, find_helm_upgrades
+from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
+from countersign.features.undo.cli.read.history import History, HistoryScope, build_scope
+from countersign.features.undo.cli.select.selection import SelectionKind
+from countersign.features.undo.history.entry import HistoryEntry
+
+_LONGEST_UPGRADE: Final = timedelta(days=1)
+
+
+def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
+    by_release: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    selected: list[HistoryEntry] = []
+    for step in draft.steps:
+        if step.release and step.changes:
+            entries = [change.entry for change in step.changes]
+            by_release[step.release] += entries
+            selected += entries
+    if draft.selection.kind is not SelectionKind.CHANGES or not selected:
+        return draft
+    since = min(entry.at for entry in selected) - _LONGEST_UPGRADE
+    homes = build_scope(release.partition("/")[0] for release in by_release)
+    history = context.reader.widen(draft.history, homes)
+    upgrades = _find_selected_upgrades(context, history, homes._replace(since=since), by_release)
+    rest = set(_list_changes_during(context, history, upgrades)).difference(selected)
+    if not rest:
+        return draft._replace(history=history)
+    entries = [*selected, *rest]
+    scope = build_scope(entry.place.effective_namespace for entry in entries)
+    history = context.reader.widen(history, scope)
+    evidence = history.list_ordinary_entries(scope._replace(since=since))
+    wider = plan_steps(context, context.reader.load_changes(history, entries, evidence))
+    revisions = {upgrade.creation.place for upgrade in upgrades}
+    releases = {step.release for step in wider if step.revision and step.place in revisions}
+    of_releases = [step for step in wider if step.release in releases]
+    places = {step.place for step in of_releases}
+    others = [step for step in draft.steps if step.place not in places]
+    return draft._replace(history=history, steps=[*of_releases, *others])
+
+
+def _find_selected_upgrades(
+    context: Context,
+    history: History,
+    scope: HistoryScope,
+    selected: Mapping[str, Sequence[HistoryEntry]],
+) -> list[HelmUpgrade]:
+    """Returns the upgrades during which one of the `selected` changes of their release was made."""
+    revisions = [
+        entry
+        for entry in history.list_ordinary_entries(scope)
+        if parse_revision_name(entry.place)[0] in selected and not entry.undo_run
+    ]
+    upgrades = []
+    for upgrade in find_helm_upgrades(context.reader.load_bodies(history, revisions)):
+        release, _ = parse_revision_name(upgrade.creation.place)
+        if any(map(upgrade.includes, selected[release])):
+            upgrades.append(upgrade)
+    return upgrades
+
+
+def _list_changes_during(
+    context: Context, history: History, upgrades: Sequence[HelmUpgrade]
+) -> list[HistoryEntry]:
+    """A release can have objects anywhere, so this reads all entries since the first upgrade."""
+    if not upgrades:
+        return []
+    scope = HistoryScope(since=min(upgrade.creation.at for upgrade in upgrades))
+    recent = history if history.scope.covers(scope) else context.reader.read(scope)
+    entries = recent.list_entries(scope)
+    return [entry for entry in entries if any(upgrade.includes(entry) for upgrade in upgrades)]

@@ -1,0 +1,77 @@
+"""Lists the reasons for which an object joins a plan. No other code adds an object.
+
+To add a reason, give `JoinReason` (step.py) a member, and `_JOINS` a row. The row's function adds
+changes or steps to the draft. If it needs the history of another namespace, it widens the draft's.
+"""
+
+from collections.abc import Callable, Sequence
+from enum import Enum, auto
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan import contents, helm_upgrades, needed
+from countersign.features.undo.cli.plan.draft import Draft, plan_steps
+from countersign.features.undo.cli.plan.helm import rewind_uninstalled_revisions
+from countersign.features.undo.cli.plan.step import JoinReason
+from countersign.features.undo.cli.select.selection import Selection
+
+
+class _Timing(Enum):
+    BEFORE_STEPS = auto()
+    """These add changes. All changes of one object then become one step."""
+    ONCE = auto()
+    REPEATED = auto()
+    """These run again for what they have added, since it may need further objects."""
+
+
+class _Join(NamedTuple):
+    reason: JoinReason
+    timing: _Timing
+    add: Callable[[Context, Draft], Draft]
+
+
+_JOINS: Final = (
+    _Join(JoinReason.SELECTED, _Timing.BEFORE_STEPS, contents.add_selected_changes),
+    _Join(JoinReason.IN_RECORD, _Timing.BEFORE_STEPS, contents.add_contents_of_records),
+    _Join(JoinReason.IN_CASCADE, _Timing.BEFORE_STEPS, contents.add_cascades),
+    _Join(JoinReason.DISK_OF_NAMESPACE, _Timing.BEFORE_STEPS, contents.add_disks_of_namespaces),
+    _Join(JoinReason.IN_HELM_UPGRADE, _Timing.ONCE, helm_upgrades.add_rest_of_upgrades),
+    _Join(JoinReason.IN_INVENTORY, _Timing.ONCE, contents.add_objects_without_copies),
+    _Join(JoinReason.DISK_OF_OBJECT, _Timing.REPEATED, needed.add_retained_claims),
+    _Join(JoinReason.NEEDED, _Timing.REPEATED, needed.add_needed_copies),
+    _Join(JoinReason.NAMESPACE_OF_DISK, _Timing.ONCE, needed.add_namespaces_of_claims),
+)
+
+
+def join_objects(context: Context, selection: Selection) -> Draft:
+    """Applies `_JOINS` in their order. Each step gets the first reason that held for its object.
+
+    Raises CountersignError.
+    """
+    draft = Draft(selection, selection.history)
+    reasons: dict[str, JoinReason] = {}
+    for timing, group in groupby(_JOINS, key=lambda join: join.timing):
+        joins = list(group)
+        draft = _apply_joins(context, draft, joins, reasons)
+        if timing is _Timing.BEFORE_STEPS:
+            steps = plan_steps(context, rewind_uninstalled_revisions(draft.changes))
+            draft = draft._replace(steps=steps)
+        while timing is _Timing.REPEATED and draft.checked < len(draft.steps):
+            draft = _apply_joins(context, draft, joins, reasons)
+    steps = [step._replace(reason=reasons[step.place.display_name]) for step in draft.steps]
+    return draft._replace(steps=steps)
+
+
+def _apply_joins(
+    context: Context, draft: Draft, joins: Sequence[_Join], reasons: dict[str, JoinReason]
+) -> Draft:
+    """Adds to `reasons` the objects that have joined."""
+    for join in joins:
+        draft = join.add(context, draft)
+        places = [step.place for step in draft.steps]
+        if join.timing is _Timing.BEFORE_STEPS:
+            places = [change.entry.place for change in draft.changes if change.selected]
+        for place in places:
+            reasons.setdefault(place.display_name, join.reason)
+    return draft

@@ -1,0 +1,99 @@
+"""Adds to a draft what its objects cannot work without (joins.py).
+
+The functions raise CountersignError.
+"""
+
+from collections.abc import Sequence
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.absent import find_unmet_needs
+from countersign.features.undo.cli.plan.draft import Draft, plan_if_missing, plan_steps
+from countersign.features.undo.cli.plan.helm import rewind_uninstalled_revisions
+from countersign.features.undo.cli.plan.needed_copies import NeededCopies
+from countersign.features.undo.cli.plan.needs import Need
+from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.volumes import (
+    find_claims_deleted_with,
+    find_claims_mounted_by,
+    needs_old_volume,
+    plan_binding,
+)
+from countersign.features.undo.cli.read.cascades import load_cascades, read_cascades
+from countersign.features.undo.cli.read.claims import get_volume_name
+from countersign.features.undo.cli.read.history import build_scope, build_scope_of_effects
+from countersign.features.undo.cli.read.live import read_volumes
+from countersign.features.undo.history.entry import HistoryEntry
+
+
+def add_retained_claims(context: Context, draft: Draft) -> Draft:
+    """It also decides for every PVC whether it can get its old volume."""
+    records = context.records
+    steps = list(draft.steps)
+    names = [get_volume_name(step.wanted) for step in steps if needs_old_volume(step)]
+    for record in records:
+        names += record.volume_names
+    volumes = read_volumes(context.cluster, names)
+    steps += plan_steps(context, find_claims_deleted_with(steps, records, volumes))
+    steps += plan_if_missing(context, find_claims_mounted_by(steps, records, volumes))
+    return draft._replace(steps=[plan_binding(step, records, volumes) for step in steps])
+
+
+def add_needed_copies(context: Context, draft: Draft) -> Draft:
+    """The history then covers every absent object, so that the verdict can name an older copy."""
+    absent = find_unmet_needs(context.cluster, draft.steps, draft.checked).absent
+    places = {need.place for need in absent}
+    scope = build_scope(place.effective_namespace for place in places)
+    draft = draft._replace(
+        history=context.reader.widen(draft.history, scope),
+        checked=len(draft.steps),
+        needed=draft.needed | places,
+    )
+    is_excepted = context.options.is_excepted
+    wanted = [
+        need for need in absent if not (is_excepted(need.place) or is_excepted(need.needed_by))
+    ]
+    if not wanted:
+        return draft
+    return _add_deleted_nearby(context, draft, wanted)
+
+
+def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -> Draft:
+    """Adds what was deleted at about the same time as what needs it, with all that went with it."""
+    draft.history.check_readable()
+    planned = {step.place: step for step in draft.steps}
+    copies = NeededCopies(context, draft.history, needs)
+    causes: dict[HistoryEntry, Need] = {}
+    for need in needs:
+        user = planned[need.needed_by]
+        times = [change.entry.at for change in user.deletions or user.changes]
+        for entry in copies.find_deleted_near(need, times):
+            causes.setdefault(entry, need)
+    history = draft.history
+    cascades = copies.cascades
+    scope = build_scope_of_effects(cause.place.effective_namespace for cause in causes)
+    if not copies.scope.covers(scope):
+        history = context.reader.widen(history, scope)
+        cascades = read_cascades(context.cluster, history.list_entries(scope))
+    notes = {}
+    for cause in causes:
+        for entry in cascades.expand([cause]):
+            notes[entry.place] = StepCause.WENT_WITH.of(cause.place.display_name)
+    for cause, need in causes.items():
+        notes[cause.place] = StepCause.NEEDED.of(need.needed_by.display_name, cause.username)
+    changes = load_cascades(context.reader, history, cascades, list(causes))
+    changes = [change for change in changes if change.entry.place not in planned]
+    joined = plan_if_missing(context, rewind_uninstalled_revisions(changes))
+    joined = [step._replace(notes=[notes[step.place], *step.notes]) for step in joined]
+    return draft._replace(history=history, steps=[*draft.steps, *joined])
+
+
+def add_namespaces_of_claims(context: Context, draft: Draft) -> Draft:
+    """Each namespace returns as it was last saved with one of the PVCs."""
+    volumes = {get_volume_name(step.wanted) for step in draft.steps if needs_old_volume(step)}
+    planned = {step.place for step in draft.steps}
+    saved = {}
+    for record in reversed(context.records):
+        change = record.unpack_namespace()
+        if change and change.entry.place not in planned and volumes & set(record.volume_names):
+            saved[change.entry.place] = change
+    return draft._replace(steps=[*plan_if_missing(context, list(saved.values())), *draft.steps])

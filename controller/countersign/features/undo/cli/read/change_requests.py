@@ -1,0 +1,50 @@
+"""Reads ChangeRequests, as far as the user may. The functions raise KubectlError."""
+
+import re
+from typing import Final, NamedTuple
+
+from countersign.api.names import API_ROOT
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.read.live import get_object_or_empty, list_all_pages
+from countersign.features.undo.history.entry import DELETE, ObjectLocation
+from countersign.kube.document import get_string
+from countersign.presentation.request_view import RequestView, parse_change_request_view
+
+_PATH: Final = f"{API_ROOT}/changerequests"
+_NAME_OF_DELETION: Final = "delete-[-.a-z0-9]{1,246}"
+
+
+class RequestedDeletion(NamedTuple):
+    """The target of a ChangeRequest."""
+
+    namespace: str
+    """For a Namespace, this is its own name."""
+    uid: str
+
+
+def read_requested_deletion(cluster: KubectlClient, name: str) -> RequestedDeletion | None:
+    """Returns None unless the name is that of a ChangeRequest for a deletion."""
+    if not re.fullmatch(_NAME_OF_DELETION, name):
+        return None
+    try:
+        request = get_object_or_empty(cluster, f"{_PATH}/{name}")
+    except KubectlError as error:
+        if not error.is_forbidden:
+            raise
+        return None
+    uid = get_string(request, "spec", "target", "uid")
+    if get_string(request, "spec", "operation") != DELETE or not uid:
+        return None
+    fields = [get_string(request, "spec", "target", field) for field in ObjectLocation._fields]
+    return RequestedDeletion(ObjectLocation(*fields).effective_namespace, uid)
+
+
+def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
+    """The result is empty for somebody who may not list them."""
+    try:
+        found = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Executed"))
+    except KubectlError as error:
+        if not error.is_forbidden:
+            raise
+        return []
+    return list(map(parse_change_request_view, found))

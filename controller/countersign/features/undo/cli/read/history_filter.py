@@ -1,0 +1,85 @@
+"""Matches history entries against the user's arguments."""
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from countersign.cli.program_name import get_program_name
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.kube.errors import CountersignError
+
+_KIND_SHORT_NAMES: Final = {
+    "cm": "configmap",
+    "cj": "cronjob",
+    "deploy": "deployment",
+    "ds": "daemonset",
+    "ing": "ingress",
+    "hpa": "horizontalpodautoscaler",
+    "netpol": "networkpolicy",
+    "no": "node",
+    "ns": "namespace",
+    "pdb": "poddisruptionbudget",
+    "pv": "persistentvolume",
+    "pvc": "persistentvolumeclaim",
+    "quota": "resourcequota",
+    "sa": "serviceaccount",
+    "sts": "statefulset",
+    "svc": "service",
+}
+
+
+class UnknownNameError(CountersignError):
+    """No history entry matches a name that the user gave."""
+
+
+def build_unknown_name_error(name: str) -> UnknownNameError:
+    return UnknownNameError(
+        f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
+    )
+
+
+class HistoryFilter(NamedTuple):
+    """Selects history entries by the user's arguments.
+
+    `names` holds the names of changes or of undo runs, or objects as NAMESPACE/NAME or KIND/NAME.
+    """
+
+    by: str = ""
+    since: datetime | None = None
+    namespace: str = ""
+    names: Sequence[str] = ()
+
+    def matches_entry(self, entry: HistoryEntry) -> bool:
+        return (
+            self.by.casefold() in ("", *entry.agents, entry.username.casefold())
+            and (self.since is None or entry.at >= self.since)
+            and self.namespace in ("", entry.place.effective_namespace)
+            and (not self.names or any(self.matches_name(name, entry) for name in self.names))
+        )
+
+    def matches_name(self, name: str, entry: HistoryEntry) -> bool:
+        if is_name_of_entry(name, entry) or is_name_of_object(name, entry.place):
+            return True
+        if entry.undo_run and name == entry.undo_run:
+            return True
+        return self.qualify(name) == entry.place.namespaced_name
+
+    def qualify(self, name: str) -> str:
+        """With `-n shop`, the name `db` means `shop/db`."""
+        return f"{self.namespace}/{name}" if self.namespace else name
+
+
+def is_name_of_entry(name: str, entry: HistoryEntry) -> bool:
+    return name in (entry.name, entry.name.removeprefix("change-"))
+
+
+def is_name_of_object(name: str, location: ObjectLocation) -> bool:
+    """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object."""
+    kind, _, rest = name.partition("/")
+    word, _, group = kind.lower().partition(".")
+    word = _KIND_SHORT_NAMES.get(word, word)
+    return name == location.namespaced_name or (
+        rest == location.name
+        and group in ("", location.group)
+        and location.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
+    )

@@ -1,0 +1,235 @@
+"""Reads the change history with the caller's own permissions. The methods raise KubectlError.
+
+The history can hold over a hundred MiB, so a command reads only the namespaces that it needs. It
+reads again only after it has waited for a deletion (`refresh`), or when it needs more (`widen`).
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import Final
+
+from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.read.history import (
+    History,
+    HistoryScope,
+    StoredEntry,
+    build_history,
+    join_scopes,
+)
+from countersign.features.undo.cli.read.history_store import HistoryStore, find_history_store
+from countersign.features.undo.cli.read.live import get_object_or_empty, list_all_pages
+from countersign.features.undo.history.entry import (
+    ALWAYS,
+    BODY_KEY,
+    CONNECT,
+    FORMAT,
+    HEADER_KEY,
+    LABEL_FINISHED,
+    LABEL_NAMESPACE,
+    LABEL_RUN,
+    LABEL_SECOND,
+    REACH,
+    HistoryEntry,
+    decompress_body,
+    parse_history_entry,
+)
+from countersign.features.undo.history.evidence import DISCARDED, RecordedChange
+from countersign.features.undo.history.validation import is_valid_body, is_valid_header
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    parse_json,
+)
+
+ADMINISTRATOR_HINT: Final = ", but a cluster administrator can"
+"""Follows "you may not read …" in messages for people. `-o json` leaves it out."""
+_MAX_NAMES_PER_SELECTOR: Final = 200
+_NAMESPACE_OR_NONE: Final = "([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?"
+_CHANGE_NAME: Final = "(?:change-)?([0-9a-f]{12})"
+_RUN_NAME: Final = "undo-[0-9a-f]{12}"
+
+
+class HistoryReader:
+    """It reads each sealed body, and the list of undone changes, only once."""
+
+    def __init__(self, cluster: KubectlClient, store: HistoryStore | None = None) -> None:
+        self._cluster = cluster
+        self.store = find_history_store(cluster) if store is None else store
+        self._sealed_bodies: dict[str, str] = {}
+
+    def read(self, scope: HistoryScope) -> History:
+        if not self.store.namespace:
+            return build_history(scope, (), {})
+        try:
+            stored, invalid = self._list_stored(scope)
+            return build_history(scope, stored, self._undone, invalid)
+        except KubectlError as error:
+            if not error.is_forbidden:
+                raise
+            return build_history(scope, (), {}, denial=error)
+
+    def widen(self, history: History, scope: HistoryScope) -> History:
+        """Returns a history that also covers the scope. It reads only the missing namespaces."""
+        if history.scope.covers(scope):
+            return history
+        wider = join_scopes(history.scope, scope)
+        if wider.namespaces is None or history.scope.namespaces is None or history.scope.since:
+            return self.read(wider)
+        missing = HistoryScope(wider.namespaces - history.scope.namespaces)
+        return self._replace_part(history._replace(scope=wider), missing)
+
+    def refresh(self, history: History, scope: HistoryScope) -> History:
+        """Returns a history that covers the scope, with the entries that are there now."""
+        if history.scope.covers(scope):
+            return self._replace_part(history, scope)
+        return self.read(join_scopes(history.scope, scope))
+
+    def _replace_part(self, history: History, scope: HistoryScope) -> History:
+        part = self.read(scope)
+        rest = [stored for stored in history.stored.values() if not scope.includes(stored.entry)]
+        return build_history(
+            history.scope,
+            [*rest, *part.stored.values()],
+            part.undone,
+            history.invalid | part.invalid,
+            history.denial or part.denial,
+        )
+
+    def _list_stored(self, scope: HistoryScope) -> tuple[list[StoredEntry], list[str]]:
+        """Also returns the names of the entries that are not valid."""
+        stored = {}
+        invalid = []
+        for selector in _build_selectors(scope):
+            for document in self._list("configmaps", selector):
+                labels = get_mapping(document, "metadata", "labels")
+                if labels.get(LABEL_FINISHED) or labels.get(LABEL_HISTORY) not in (FORMAT, ALWAYS):
+                    continue
+                entry = parse_history_entry(document)
+                if not (entry and is_valid_header(entry)):
+                    invalid.append(get_name(document))
+                elif scope.includes(entry):
+                    stored[entry.name] = StoredEntry(
+                        entry,
+                        get_string(document, "binaryData", BODY_KEY),
+                        get_string(document, "metadata", "annotations", ANNOTATION_ENVIRONMENTS),
+                    )
+        return list(stored.values()), invalid
+
+    @cached_property
+    def _undone(self) -> Mapping[str, Sequence[str]]:
+        """A field is left only if every run that has undone its change has left it."""
+        undone: dict[str, list[str]] = {}
+        for marker in self._list("configmaps", f"{LABEL_FINISHED}=true"):
+            body = decompress_body(get_string(marker, "binaryData", BODY_KEY))
+            marked = get_mapping(body, "undone")
+            for name in marked:
+                left = list(get_list(marked, name))
+                earlier = undone.setdefault(name, left)
+                undone[name] = [field for field in left if field in earlier]
+        return undone
+
+    def find_namespaces_of(self, name: str) -> set[str]:
+        """Returns where the change or the undo run with this name took place, if there is one."""
+        if not self.store.namespace:
+            return set()
+        documents: Iterable[JsonObject] = ()
+        if change := re.fullmatch(_CHANGE_NAME, name):
+            path = f"{self.store.root}/configmaps/change-{change[1]}"
+            documents = [get_object_or_empty(self._cluster, path)]
+        elif re.fullmatch(_RUN_NAME, name):
+            documents = self._list("configmaps", f"{LABEL_RUN}={name}")
+        entries = filter(None, map(parse_history_entry, documents))
+        return {entry.place.effective_namespace for entry in entries}
+
+    def load_changes(
+        self, history: History, entries: Sequence[HistoryEntry], evidence: Iterable[HistoryEntry]
+    ) -> list[RecordedChange]:
+        """Loads all changes in `evidence` that concern the objects of `entries`.
+
+        Only `entries` are marked as selected. The others show which of them were really stored.
+        """
+        names = {entry.name for entry in entries}
+        objects = {entry.place.display_name for entry in entries if entry.operation != CONNECT}
+        related = [
+            entry
+            for entry in evidence
+            if entry.operation != CONNECT and entry.place.display_name in objects
+        ]
+        changes = []
+        for change in self.load_bodies(history, related):
+            name = change.entry.name
+            changes.append(
+                change._replace(
+                    selected=name in names,
+                    undone=name in history.undone,
+                    open_fields=history.undone.get(name, ()),
+                )
+            )
+        return changes
+
+    def load_bodies(
+        self, history: History, entries: Sequence[HistoryEntry]
+    ) -> list[RecordedChange]:
+        """If a body is not available, the field `lost` of its entry says why."""
+        why_missing = DISCARDED
+        try:
+            self._read_sealed_bodies(entries)
+        except KubectlError as error:
+            if not error.is_forbidden:
+                raise
+            why_missing = (
+                f"you may not read the Secrets in {self.store.namespace}{ADMINISTRATOR_HINT}"
+            )
+        changes = []
+        for entry in entries:
+            packed = self._sealed_bodies.get(entry.name, history.stored[entry.name].packed_body)
+            changes.append(_open_entry(entry, packed, why_missing))
+        return changes
+
+    def _read_sealed_bodies(self, entries: Sequence[HistoryEntry]) -> None:
+        sealed = [entry.name for entry in entries if entry.sealed]
+        unread = [name for name in sealed if name not in self._sealed_bodies]
+        for selector in _select_in_batches(HEADER_KEY, unread):
+            for secret in self._list("secrets", selector):
+                self._sealed_bodies[get_name(secret)] = get_string(secret, "data", BODY_KEY)
+
+    def read_eviction_times(self) -> JsonObject:
+        """Returns, for each pool and agent, the time of the newest entry that was evicted."""
+        reach = get_object_or_empty(self._cluster, f"{self.store.root}/configmaps/{REACH}")
+        try:
+            return get_mapping(parse_json(get_string(reach, "data", REACH)))
+        except ValueError:
+            return {}
+
+    def _list(self, resource: str, selector: str) -> Iterator[JsonObject]:
+        return list_all_pages(self._cluster, f"{self.store.root}/{resource}", selector)
+
+
+def _build_selectors(scope: HistoryScope) -> list[str]:
+    common = f"{LABEL_HISTORY} in ({FORMAT},{ALWAYS})"
+    if scope.since:
+        common += f",{LABEL_SECOND}>{max(int(scope.since.timestamp()) - 1, 0)}"
+    if scope.namespaces is None:
+        return [common]
+    # These names come from arguments and annotations. One that no namespace can have has no entries.
+    names = [name for name in sorted(scope.namespaces) if re.fullmatch(_NAMESPACE_OR_NONE, name)]
+    return [f"{common},{batch}" for batch in _select_in_batches(LABEL_NAMESPACE, names)]
+
+
+def _select_in_batches(label: str, values: Sequence[str]) -> Iterator[str]:
+    for start in range(0, len(values), _MAX_NAMES_PER_SELECTOR):
+        yield f"{label} in ({','.join(values[start : start + _MAX_NAMES_PER_SELECTOR])})"
+
+
+def _open_entry(entry: HistoryEntry, packed: str, why_missing: str) -> RecordedChange:
+    if not packed:
+        return RecordedChange(entry._replace(lost=entry.lost or why_missing), {})
+    body = decompress_body(packed)
+    if body and is_valid_body(entry, body):
+        return RecordedChange(entry, body)
+    return RecordedChange(entry._replace(lost="its history entry is not valid"), {})

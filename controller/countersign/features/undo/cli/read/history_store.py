@@ -1,0 +1,45 @@
+"""Finds the namespace that holds a cluster's change history."""
+
+from typing import NamedTuple
+
+from countersign.api.history import NAME, get_history_namespace
+from countersign.api.names import LABEL_HISTORY
+from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.read.live import get_object_or_empty
+from countersign.kube.document import get_list, get_string
+
+
+class HistoryStore(NamedTuple):
+    own_namespace: str = ""
+    """That of Countersign itself. It is empty if the cluster has no history."""
+    is_installed: bool = False
+    """It is false for the history that a rollback to an older chart has left behind."""
+    is_on: bool = False
+
+    @property
+    def namespace(self) -> str:
+        return get_history_namespace(self.own_namespace) if self.own_namespace else ""
+
+    @property
+    def own_namespaces(self) -> tuple[str, ...]:
+        return (self.own_namespace, self.namespace) if self.own_namespace else ()
+
+    @property
+    def root(self) -> str:
+        return f"/api/v1/namespaces/{self.namespace}"
+
+
+def find_history_store(cluster: KubectlClient) -> HistoryStore:
+    """Finds it through a ClusterRoleBinding, which agents cannot write. Raises KubectlError.
+
+    A namespace's name proves nothing, since an agent could create a namespace with any name.
+    """
+    path = f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}"
+    binding = get_object_or_empty(cluster, path)
+    if not binding:
+        return HistoryStore()
+    return HistoryStore(
+        get_string(get_list(binding, "subjects")[0], "namespace"),
+        is_installed=True,
+        is_on=get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on",
+    )

@@ -1,0 +1,85 @@
+"""Prints a verdict: its findings, and then one line that sums it up."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from itertools import groupby
+from typing import Final
+
+from countersign.cli.terminal import Terminal, style_green, style_yellow
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.verdict import (
+    NEED_CAUSES,
+    STEP_CAUSES,
+    FindingCause,
+    UndoFinding,
+    UndoVerdict,
+)
+from countersign.kube.durations import render_duration
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 3
+_PRINTED_EARLIER: Final = (FindingCause.BLOCKED, FindingCause.WRITE_FAILED)
+"""The plan shows the first kind, and the second is printed when it happens."""
+_REMEDY_BELOW: Final = (FindingCause.ABSENT_FROM_RELEASE, FindingCause.ALSO_MEANT)
+"""Their remedy has a line of its own, and is printed once for all findings that share it."""
+
+
+def print_forecast(terminal: Terminal, verdict: UndoVerdict) -> None:
+    _print_findings(terminal, verdict.findings)
+    blocked = verdict.select(*STEP_CAUSES)
+    terminal.print_line(
+        f"Dry run: {verdict.restored} to restore, {len(blocked)} that cannot be undone{_describe_other_failures(verdict)}. Nothing was changed, and admission policies were not asked."
+    )
+
+
+def print_verdict(terminal: Terminal, selection: Selection, verdict: UndoVerdict) -> None:
+    if selection.kind is SelectionKind.DELETION and not verdict.failures:
+        target = selection.records[0].target_description
+        terminal.print_line(style_green(f"{target[:1].upper()}{target[1:]} is restored."))
+    _print_findings(terminal, verdict.findings)
+    left = [finding.subject for finding in verdict.select(*STEP_CAUSES)]
+    totals = f"{verdict.restored} restored, {verdict.unchanged} already in their previous state, {verdict.skipped} skipped, {len(left)} not undone"
+    if left:
+        totals += f" ({format_truncated_list(left, _MAX_LISTED)})"
+    style = style_yellow if verdict.failures else style_green
+    terminal.print_line(style(f"{totals}{_describe_other_failures(verdict)}."))
+
+
+def print_readiness(terminal: Terminal, verdict: UndoVerdict, timeout: timedelta) -> None:
+    """Prints what `--wait` has added to a verdict that was printed before."""
+    unready = verdict.select(FindingCause.NOT_READY)
+    _print_findings(terminal, unready)
+    summary = f"Workloads ready: {verdict.awaited - len(unready)} of {verdict.awaited}"
+    if not verdict.awaited:
+        summary = "No workload was restored or reverted, so there is none to wait for"
+    if unready:
+        summary += f", after {render_duration(timeout)}"
+    if len(verdict.failures) > len(unready):
+        summary += ". This undo is not complete (see above)"
+    elif unready:
+        summary += ". To wait again, run the same command"
+    terminal.print_line(style_yellow(f"{summary}.") if verdict.failures else f"{summary}.")
+
+
+def _describe_other_failures(verdict: UndoVerdict) -> str:
+    """Returns a sentence about the failures that no count of steps shows, or "" if there are none."""
+    causes = {finding.cause for finding in verdict.failures}.difference(STEP_CAUSES)
+    if causes.difference(NEED_CAUSES):
+        return ". Something stays lost (see above)"
+    if causes:
+        return ". The restored objects lack something that they need (see above)"
+    return ""
+
+
+def _print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
+    lines = []
+    for (cause, remedy), group in groupby(
+        findings, lambda finding: (finding.cause, finding.remedy)
+    ):
+        descriptions = [finding.description for finding in group]
+        if cause in _REMEDY_BELOW:
+            lines += [*descriptions, remedy]
+        elif cause not in _PRINTED_EARLIER:
+            lines += [f"{description} {remedy}".strip() for description in descriptions]
+    for line in filter(None, lines):
+        terminal.print_line(style_yellow(line))

@@ -1,0 +1,132 @@
+"""Turns the arguments of `undo` into a Selection. The functions raise CountersignError."""
+
+from collections.abc import Mapping
+from typing import assert_never
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.read.cascades import read_cascades
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history_filter import HistoryFilter, UnknownNameError
+from countersign.features.undo.cli.select.advice import describe_contents_of_namespace
+from countersign.features.undo.cli.select.causes import describe_choice, select_all_deletions
+from countersign.features.undo.cli.select.changes import select_changes
+from countersign.features.undo.cli.select.deletions import (
+    describe_older_deletions,
+    list_records_named,
+    select_executed,
+)
+from countersign.features.undo.cli.select.disks import ChooseDisk, describe_other_disks
+from countersign.features.undo.cli.select.evictions import explain_unknown_name
+from countersign.features.undo.cli.select.name_facts import (
+    NameFacts,
+    find_deletions_of_requests,
+    read_name_facts,
+)
+from countersign.features.undo.cli.select.names import (
+    DeletionInHistory,
+    DeletionWithRecord,
+    LatestChange,
+    RetainedDisks,
+    UnusableName,
+    decide_name,
+)
+from countersign.features.undo.cli.select.scope import read_history_for_undo
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.errors import CountersignError
+
+
+def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selection:
+    """A deletion may still be running, so the result names deletions without their contents."""
+    history = read_history_for_undo(context.reader, wanted, context.records)
+    if context.options.all_deletions:
+        return select_all_deletions(context, history, wanted)
+    history, approved = find_deletions_of_requests(
+        context.cluster, context.reader, history, context.records, wanted.names
+    )
+    try:
+        if len(wanted.names) == 1 and not (wanted.by or wanted.since):
+            facts = _read_facts(context, history, wanted, approved)
+            return _select_by_name(context, history, wanted, facts, choose)
+        names = [approved[name].name if name in approved else name for name in wanted.names]
+        return select_changes(context, history, wanted._replace(names=names))
+    except UnknownNameError as error:
+        if eviction := explain_unknown_name(context, wanted):
+            raise UnknownNameError(f"{error}\n{eviction}") from None
+        raise
+
+
+def _read_facts(
+    context: Context, history: History, wanted: HistoryFilter, approved: Mapping[str, HistoryEntry]
+) -> NameFacts:
+    cluster = context.cluster
+    named = list_records_named(context.records, wanted.qualify(wanted.names[0]))
+    cascades = Cascades(())
+    if history.has_always_recorded(history.scope) or any(
+        record.target.namespace for record in named
+    ):
+        cascades = read_cascades(cluster, history.list_entries(history.scope))
+    return read_name_facts(
+        cluster,
+        history,
+        wanted,
+        cascades=cascades,
+        records=context.records,
+        executed=select_executed(cluster, context.reader, history, named),
+        approved=approved,
+    )
+
+
+def _select_by_name(
+    context: Context, history: History, wanted: HistoryFilter, facts: NameFacts, choose: ChooseDisk
+) -> Selection:
+    name = wanted.qualify(wanted.names[0])
+    meaning = decide_name(facts, wanted.names[0], wanted.namespace)
+    match meaning:
+        case DeletionInHistory(causes, records, namesakes, is_gone):
+            return Selection(
+                SelectionKind.CHANGES,
+                history,
+                records=records,
+                causes=causes,
+                cascades=facts.cascades,
+                is_gone_again=is_gone,
+                notes=describe_choice(namesakes, causes),
+            )
+        case RetainedDisks(choices):
+            disks = list(map(choose, choices))
+            claims = [claim for disk in disks for claim in disk.record.unpack_claims()]
+            notes = describe_other_disks(facts.records, facts.volumes, name, disks)
+            own_records = [disk.record for disk in disks]
+            return Selection(SelectionKind.DISKS, history, claims, own_records, notes=notes)
+        case DeletionWithRecord(record, older):
+            notes = describe_other_disks(facts.records, facts.volumes, name, ())
+            notes += describe_older_deletions(name, older)
+            return Selection(SelectionKind.DELETION, history, records=[record], notes=notes)
+        case LatestChange(change):
+            selection = _select_latest_change(context, history, wanted._replace(names=[change]))
+            notes = describe_other_disks(facts.records, facts.volumes, name, ())
+            return selection._replace(notes=notes)
+        case UnusableName(explanation):
+            raise CountersignError(explanation)
+        case _:
+            assert_never(meaning)
+
+
+def _select_latest_change(context: Context, history: History, wanted: HistoryFilter) -> Selection:
+    """If the name is also a namespace's, the user may have meant its contents."""
+    name = wanted.qualify(wanted.names[0])
+    contents = describe_contents_of_namespace(history, context.records, name)
+    try:
+        selection = select_changes(context, history, wanted)
+    except UnknownNameError:
+        if not contents:
+            raise
+        raise UnknownNameError(
+            f"There is no deletion of a namespace {name} to undo. {contents}"
+        ) from None
+    if not contents:
+        return selection
+    advice = f"This command concerned only the object {name} itself. {contents}"
+    return selection._replace(advice=advice)

@@ -1,0 +1,113 @@
+"""Reads what `decide_name` (names.py) needs to know. The functions raise KubectlError."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.read.change_requests import read_requested_deletion
+from countersign.features.undo.cli.read.history import (
+    History,
+    build_scope,
+)
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
+from countersign.features.undo.cli.select.disks import is_name_of_disks
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.kube.document import JsonObject
+
+
+class NameFacts(NamedTuple):
+    """What the history, the deletion records and the cluster say about some names."""
+
+    entries: Mapping[str, Sequence[HistoryEntry]]
+    """For each name, the history entries that it matches, the oldest first."""
+    cascades: Cascades
+    undone: Mapping[str, Sequence[str]]
+    live: Mapping[ObjectLocation, JsonObject | None]
+    """The objects that now have the names of the deleted ones in `entries`."""
+    records: Sequence[DeletionRecord]
+    """All deletion records, the newest first."""
+    executed: Sequence[DeletionRecord]
+    """Of the records with these names, those whose deletions were really made."""
+    volumes: Mapping[str, JsonObject]
+    """The volumes of all records, if one of the names can mean a disk."""
+    approved: Mapping[str, HistoryEntry]
+    """For the name of a change request that has no record, the deletion that it has allowed."""
+
+
+def read_name_facts(
+    cluster: KubectlClient,
+    history: History,
+    wanted: HistoryFilter,
+    *,
+    cascades: Cascades,
+    records: Sequence[DeletionRecord],
+    executed: Sequence[DeletionRecord],
+    approved: Mapping[str, HistoryEntry],
+) -> NameFacts:
+    """Completes the facts about `wanted.names`. The caller knows the others already."""
+    entries = _match_names(history, records, wanted)
+    deleted: set[ObjectLocation] = set()
+    for matching in entries.values():
+        deleted.update(entry.place for entry in matching if entry.operation == DELETE)
+    live = try_reading_live_objects(cluster, deleted).found
+    volumes: Mapping[str, JsonObject] = {}
+    if any(is_name_of_disks(records, wanted.qualify(name)) for name in wanted.names):
+        volumes = read_volumes_of(cluster, records)
+    return NameFacts(entries, cascades, history.undone, live, records, executed, volumes, approved)
+
+
+def _match_names(
+    history: History, records: Sequence[DeletionRecord], wanted: HistoryFilter
+) -> dict[str, list[HistoryEntry]]:
+    """The name of a namespace, or of an object in it, comes before any other reading.
+
+    So the entries of other namespaces never change what such a name means.
+    """
+    oldest_first = sorted(history.list_entries(history.scope), key=lambda entry: entry.at)
+    by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    for entry in oldest_first:
+        if entry.place.effective_namespace:
+            by_object[entry.place.namespaced_name].append(entry)
+    targets = {record.display_name for record in records if record.target.effective_namespace}
+    entries = {}
+    for name in wanted.names:
+        qualified = wanted.qualify(name)
+        if qualified in by_object or qualified in targets:
+            entries[name] = by_object.get(qualified, [])
+        else:
+            entries[name] = list(filter(wanted._replace(names=[name]).matches_entry, oldest_first))
+    return entries
+
+
+def find_deletions_of_requests(
+    cluster: KubectlClient,
+    reader: HistoryReader,
+    history: History,
+    records: Sequence[DeletionRecord],
+    names: Sequence[str],
+) -> tuple[History, dict[str, HistoryEntry]]:
+    """Finds the deletions that change requests with these names allowed, if they have no record.
+
+    The operator writes no record if the requester deletes before it has seen the approval. Also
+    returns the history, widened to those deletions.
+    """
+    approved = {}
+    for name in set(names).difference(record.name for record in records):
+        requested = read_requested_deletion(cluster, name)
+        if requested is None:
+            continue
+        scope = build_scope([requested.namespace])
+        history = reader.widen(history, scope)
+        attempts = [
+            entry
+            for entry in history.list_ordinary_entries(scope)
+            if entry.operation == DELETE and entry.is_approved and entry.uid == requested.uid
+        ]
+        if attempts:
+            approved[name] = max(attempts, key=lambda entry: entry.at)
+    return history, approved

@@ -1,0 +1,100 @@
+"""Collects all findings into the verdict. The functions raise KubectlError."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.absent import find_unmet_needs
+from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.plan.step import JoinReason, UndoAction
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
+from countersign.features.undo.cli.verify.others import find_other_deletions
+from countersign.features.undo.cli.verify.readiness import list_unawaited, wait_for_readiness
+from countersign.features.undo.cli.verify.restarts import find_stale_pods
+from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
+
+
+def forecast(
+    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+) -> UndoVerdict:
+    """Returns the verdict of a dry run, which assumes that every write succeeds."""
+    blocked = [
+        explain_obstacles(step, FindingCause.BLOCKED) for step in plan.steps if step.obstacles
+    ]
+    unmet = find_unmet_needs(context.cluster, plan.steps)
+    findings = [
+        *blocked,
+        *gaps,
+        *explain_unmet_needs(context, plan.history, unmet),
+        *find_other_deletions(context, selection, plan),
+    ]
+    writes = [step for step in plan.steps if step.writes and not step.obstacles]
+    return UndoVerdict(findings, restored=len(writes))
+
+
+def judge(
+    context: Context,
+    selection: Selection,
+    plan: Plan,
+    results: Sequence[StepResult],
+    known: Sequence[UndoFinding],
+) -> UndoVerdict:
+    """Returns the verdict on the applied plan. `known` are the findings from earlier stages."""
+    findings = []
+    for result in results:
+        if not result.is_done:
+            cause = FindingCause.WRITE_FAILED if result.has_failed else FindingCause.NOT_UNDONE
+            findings.append(explain_obstacles(result.remaining, cause))
+    findings += known
+    unmet = verify_needs(context.cluster, plan.steps)
+    findings += explain_unmet_needs(context, plan.history, unmet)
+    findings += _list_limits(selection, plan, results)
+    findings += find_stale_pods(context.cluster, results)
+    findings += find_other_deletions(context, selection, plan)
+    findings += list_unawaited(results, will_wait=context.options.wait is not None)
+    if any(result.has_failed for result in results):
+        remedy = "Fix the errors above, then run the same command again, with any flag that they name. To skip an object, add --except KIND/NAME."
+        findings.append(UndoFinding("", FindingCause.RUN_AGAIN, "", remedy))
+    done = [result.planned for result in results if result.is_done]
+    actions = Counter(step.action for step in done)
+    return UndoVerdict(
+        findings,
+        restored=sum(step.writes for step in done),
+        unchanged=actions[UndoAction.NOTHING],
+        skipped=actions[UndoAction.STAYS],
+    )
+
+
+def judge_readiness(
+    context: Context, verdict: UndoVerdict, results: Sequence[StepResult], timeout: timedelta
+) -> UndoVerdict:
+    """Waits for the workloads, and adds a finding for each that is not ready in time."""
+    awaited, unready = wait_for_readiness(context, results, timeout)
+    return verdict._replace(findings=[*verdict.findings, *unready], awaited=awaited)
+
+
+def _list_limits(
+    selection: Selection, plan: Plan, results: Sequence[StepResult]
+) -> Iterator[UndoFinding]:
+    """Yields what the selected sources never hold."""
+    if any(change.selected and change.entry.always for change in plan.changes):
+        yield UndoFinding(
+            "",
+            FindingCause.ONLY_RECORDED,
+            "This undo covers only what was recorded. Pods are not recorded, and nothing is while Countersign's webhook is down.",
+        )
+    if any(record.kinds_not_copied for record in selection.records):
+        remedy = 'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
+        yield UndoFinding("", FindingCause.KINDS_NOT_COPIED, "", remedy)
+    has_claims = any(result.planned.is_claim and result.is_done for result in results)
+    has_more = any(step.reason is JoinReason.NEEDED for step in plan.steps)
+    if selection.kind is SelectionKind.DISKS and has_claims and not has_more:
+        yield UndoFinding(
+            "",
+            FindingCause.DISKS_ALONE,
+            "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs.",
+            "Apply your workloads and Secrets again from your own manifests. A database still expects its old password, so reset that if your chart generates a new one.",
+        )

@@ -1,0 +1,118 @@
+"""Finds the deletions that the user may also have meant. They do not change the exit status.
+
+The functions raise KubectlError.
+"""
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Final
+
+from countersign.cli.program_name import get_program_name
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.read.cascades import (
+    LONGEST_PRUNE,
+    format_all_deletions_flags,
+    is_housekeeping,
+    list_deletions_not_by_undo,
+)
+from countersign.features.undo.cli.read.history import build_scope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.select.advice import advise_on_namespace
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 5
+
+
+def find_other_deletions(
+    context: Context, selection: Selection, plan: Plan
+) -> Iterator[UndoFinding]:
+    if selection.advice:
+        yield UndoFinding("", FindingCause.ALSO_MEANT, "", selection.advice)
+    others = _select_absent(context, _list_deleted_nearby(context, plan))
+    if selection.kind is SelectionKind.DELETION:
+        record = selection.records[0]
+        if objects := _list_other_losses(context, plan, record):
+            names = format_truncated_list(objects, _MAX_LISTED)
+            description = f"The history has more deletions by {record.requester} in this namespace, which are not undone: {names}."
+            remedy = advise_on_namespace(record.target.namespace)
+            yield UndoFinding(names, FindingCause.ALSO_MEANT, description, remedy)
+            others = [entry for entry in others if entry.username != record.requester]
+    by_namespace: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    for entry in others:
+        by_namespace[entry.place.namespace].append(entry)
+    for namespace in sorted(by_namespace):
+        yield _offer_deletions(by_namespace[namespace])
+
+
+def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
+    names = format_truncated_list(
+        sorted({entry.place.display_name for entry in entries}), _MAX_LISTED
+    )
+    users = format_truncated_list(sorted({entry.username for entry in entries}), _MAX_LISTED)
+    return UndoFinding(
+        names,
+        FindingCause.ALSO_MEANT,
+        f"In the same minutes, {users} also deleted these objects, which are still absent: {names}.",
+        f"If they belong to the same accident, run: {get_program_name()} undo {format_all_deletions_flags(entries)}",
+    )
+
+
+def _list_deleted_nearby(context: Context, plan: Plan) -> list[HistoryEntry]:
+    """Returns the deletions without a step, in the namespaces and minutes of those with one."""
+    times: defaultdict[str, list[datetime]] = defaultdict(list)
+    for step in plan.steps:
+        if step.wanted or step.live:
+            times[step.place.effective_namespace] += [change.entry.at for change in step.deletions]
+    for own in times.values():
+        own.sort()
+    planned = {step.place for step in plan.steps}
+    cascades = Cascades(plan.history.list_entries(build_scope(times)))
+    nearby = []
+    for entry in list_deletions_not_by_undo(cascades):
+        if entry.place in planned or not entry.place.namespace or entry.name in plan.history.undone:
+            continue
+        own = times[entry.place.namespace]
+        index = bisect_left(own, entry.at - LONGEST_PRUNE)
+        is_near = index < len(own) and own[index] <= entry.at + LONGEST_PRUNE
+        if is_near and _may_be_missed(context, entry):
+            nearby.append(entry)
+    return nearby
+
+
+def _may_be_missed(context: Context, entry: HistoryEntry) -> bool:
+    if is_housekeeping(entry) or would_creation_start_backup_or_job(entry.place):
+        return False
+    return not context.options.is_excepted(entry.place)
+
+
+def _select_absent(context: Context, entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    found = try_reading_live_objects(context.cluster, (entry.place for entry in entries)).found
+    return [entry for entry in entries if is_deleted(found[entry.place])]
+
+
+def _list_other_losses(context: Context, plan: Plan, record: DeletionRecord) -> list[str]:
+    """Names what else the record's requester has deleted in its namespace, if it is still absent."""
+    namespace = record.target.namespace
+    if not (namespace and record.scope):
+        return []
+    evidence = plan.history.list_ordinary_entries(build_scope([namespace]))
+    own = list(filter(HistoryFilter(by=record.requester).matches_entry, evidence))
+    deleted = {entry.place for entry in own if entry.operation == DELETE}
+    deleted -= {step.place for step in plan.steps}
+    entries = [entry for entry in own if entry.place in deleted]
+    changes = context.reader.load_changes(plan.history, entries, evidence)
+    live = try_reading_live_objects(context.cluster, (change.entry.place for change in changes))
+    steps = plan_undo(changes, live.found)
+    return sorted(step.place.display_name for step in steps if step.action is UndoAction.RESTORE)

@@ -1,0 +1,76 @@
+"""The one value that says how an undo has gone, or how a dry run expects it to go.
+
+The exit status and the last line follow from it. To add a finding, give `FindingCause` a member,
+and return an `UndoFinding` from one of the functions that judge.py calls.
+"""
+
+from collections.abc import Sequence
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+
+class FindingCause(Enum):
+    # A step (steps.py)
+    BLOCKED = auto()
+    """A dry run knows that the step cannot be taken."""
+    WRITE_FAILED = auto()
+    NOT_UNDONE = auto()
+    # What stays lost even if every step succeeds (gaps.py)
+    NOT_IN_HISTORY = auto()
+    COPY_NOT_RESTORED = auto()
+    EVICTED = auto()
+    PARTIAL_NAMESPACE = auto()
+    DEAD_TOKEN = auto()
+    DATA_LOST = auto()
+    METADATA_LOST = auto()
+    BARE_CLAIM = auto()
+    # What the restored objects need (needs.py)
+    NEED_ABSENT = auto()
+    ABSENT_FROM_RELEASE = auto()
+    NEED_NOT_CHECKED = auto()
+    # What is left to do (judge.py, restarts.py, others.py)
+    NOT_MARKED = auto()
+    ONLY_RECORDED = auto()
+    STALE_PODS = auto()
+    KINDS_NOT_COPIED = auto()
+    DISKS_ALONE = auto()
+    RUN_AGAIN = auto()
+    ALSO_MEANT = auto()
+    # Workloads (readiness.py)
+    NOT_AWAITED = auto()
+    NOT_READY = auto()
+
+
+STEP_CAUSES: Final = (FindingCause.BLOCKED, FindingCause.WRITE_FAILED, FindingCause.NOT_UNDONE)
+NEED_CAUSES: Final = (FindingCause.NEED_ABSENT, FindingCause.ABSENT_FROM_RELEASE)
+
+
+class UndoFinding(NamedTuple):
+    subject: str
+    """The object that it concerns. It is empty if the finding concerns the whole run."""
+    cause: FindingCause
+    description: str
+    remedy: str = ""
+    is_failure: bool = False
+    """Whether it makes the exit status 1."""
+
+
+class UndoVerdict(NamedTuple):
+    findings: Sequence[UndoFinding]
+    restored: int
+    """The number of objects that were written, or that would be."""
+    unchanged: int = 0
+    skipped: int = 0
+    awaited: int = 0
+    """The number of workloads for which `--wait` has waited."""
+
+    @property
+    def failures(self) -> list[UndoFinding]:
+        return [finding for finding in self.findings if finding.is_failure]
+
+    @property
+    def exit_status(self) -> int:
+        return 1 if self.failures else 0
+
+    def select(self, *causes: FindingCause) -> list[UndoFinding]:
+        return [finding for finding in self.findings if finding.cause in causes]

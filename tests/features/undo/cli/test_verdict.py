@@ -1,0 +1,75 @@
+"""Each step carries its reason, and the exit status and the last line follow from the verdict."""
+
+from datetime import timedelta
+
+import pytest
+
+from countersign.features.undo.cli import run
+from countersign.features.undo.cli.plan.joins import _JOINS
+from countersign.features.undo.cli.plan.step import JoinReason
+from countersign.features.undo.cli.verify.verdict import FindingCause
+from tests.features.undo.cli._deletions import create, delete
+from tests.features.undo.cli._history import build
+from tests.features.undo.history._recorded import COLLECTOR
+
+MOUNTS_KEY = {"template": {"spec": {"volumes": [{"secret": {"secretName": "key"}}]}}}
+
+
+def capture(monkeypatch, name):
+    """Collects the arguments with which run.py calls one of the functions that print."""
+    calls = []
+    original = getattr(run, name)
+    monkeypatch.setattr(run, name, lambda *sent: calls.append(sent) or original(*sent))
+    return calls
+
+
+def test_every_reason_has_one_row_in_its_own_order():
+    assert [join.reason for join in _JOINS] == list(JoinReason)
+
+
+def test_step_has_the_first_reason_for_which_its_object_joined(shop, monkeypatch):
+    shop.lose()
+    web = shop.create(build("Deployment", "web", spec=MOUNTS_KEY))
+    parts = [create(shop, name, owner=web) for name in ("approved", "recorded")]
+    unrecorded = create(shop, "unrecorded", "ConfigMap")
+    shop.approve_deletion(web, [unrecorded])
+    shop.delete(web)
+    shop.record("DELETE", parts[0], {}, COLLECTOR, owners=(web["metadata"]["uid"],))
+    shop.delete(parts[0], by="")
+    delete(shop, parts[1], COLLECTOR)
+    shop.delete(unrecorded, by="")
+    delete(shop, create(shop, "key"), "erin")
+    calls = capture(monkeypatch, "print_plan")
+    shop.undo(dry_run=True)
+    [(_, _, plan, _)] = calls
+    assert {step.place.name: step.reason for step in plan.steps} == {
+        "settings": JoinReason.SELECTED,
+        "web": JoinReason.SELECTED,
+        "approved": JoinReason.IN_RECORD,
+        "recorded": JoinReason.IN_CASCADE,
+        "unrecorded": JoinReason.IN_INVENTORY,
+        "key": JoinReason.NEEDED,
+    }
+
+
+@pytest.mark.parametrize(
+    ("dry_run", "printer"), [(True, "print_forecast"), (False, "print_verdict")]
+)
+def test_failure_has_its_object_cause_and_remedy(shop, monkeypatch, dry_run, printer):
+    shop.delete(shop.create(build("Deployment", "web", spec=MOUNTS_KEY)))
+    shop.lose()
+    shop.create(build("ConfigMap", "settings", data={"a": "newer"}))
+    calls = capture(monkeypatch, printer)
+    assert shop.undo(dry_run=dry_run, privileged=True) == 1
+    conflict, missing = calls[0][-1].failures
+    assert conflict.subject == "configmaps shop/settings"
+    assert conflict.remedy == "To save and replace it, add --replace."
+    assert (missing.subject, missing.cause) == ("secrets shop/key", FindingCause.NEED_ABSENT)
+    assert "lack something that they need (see above)" in shop.shown.splitlines()[-1]
+
+
+def test_last_line_after_waiting_does_not_hide_an_earlier_failure(shop):
+    shop.lose()
+    shop.create(build("ConfigMap", "settings", data={"a": "newer"}))
+    assert shop.undo(wait=timedelta(minutes=1)) == 1
+    assert shop.shown.endswith("This undo is not complete (see above).\n")
