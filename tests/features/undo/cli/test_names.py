@@ -80,6 +80,22 @@ def test_row_has_its_objects_name_also_if_a_dependent_of_that_name_went_later(sh
     assert (shop.undo("shop/db", privileged=True), list_names(shop)) == (0, ["db", "db"])
 
 
+@pytest.mark.parametrize("is_approved_last", [False, True])
+def test_only_the_row_of_the_latest_deletion_has_the_name_that_two_rows_share(
+    shop, is_approved_last
+):
+    if is_approved_last:
+        change = delete(shop, create(shop, "db"), "erin")
+    service = create(shop, "db", "Service")
+    record = shop.approve_deletion(service)
+    shop.delete(service)
+    if is_approved_last:
+        assert list_arguments(shop) == [change, "shop/db"]
+    else:
+        delete(shop, create(shop, "db"), "erin")
+        assert list_arguments(shop) == ["shop/db", record]
+
+
 def test_row_of_a_deletion_that_is_open_again_does_not_have_a_name_that_selects_nothing(shop):
     owner = create(shop, "db", "Ledger")
     child = create(shop, "child", owner=owner)

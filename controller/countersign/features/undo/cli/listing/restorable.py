@@ -6,6 +6,7 @@ A row shows an object's name only if `decide_name` takes that name to mean the r
 import shlex
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from itertools import chain
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
@@ -30,6 +31,7 @@ from countersign.features.undo.cli.select.name_facts import NameFacts, read_name
 from countersign.features.undo.cli.select.names import (
     DeletionInHistory,
     DeletionWithRecord,
+    Meaning,
     RetainedDisks,
     decide_name,
 )
@@ -84,14 +86,33 @@ def _build_accident_rows(
     facts: NameFacts, accidents: Sequence[Sequence[HistoryEntry]]
 ) -> list[AccidentRow]:
     rows = []
-    taken = set()
     for roots in accidents:
-        name = roots[0].place.namespaced_name
-        is_named = name not in taken and _list_selected(facts, name) >= {root.uid for root in roots}
+        meaning = decide_name(facts, roots[0].place.namespaced_name)
+        is_named = _means_deletions(facts, meaning, roots)
         arguments = _format_arguments(roots, is_named=is_named)
-        taken.add(arguments)
         rows.append(AccidentRow(arguments, roots, len(facts.cascades.expand(roots))))
     return rows
+
+
+def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[HistoryEntry]) -> bool:
+    """Whether a name selects all of these deletions, and is not rather that of a later one."""
+    match meaning:
+        case DeletionInHistory(causes=causes):
+            is_latest = causes[0] in facts.cascades.expand(roots)
+            return is_latest and set(facts.cascades.expand(causes)).issuperset(roots)
+        case _:
+            targets = {record.target_uid for record in _list_meant_records(meaning)}
+            return targets.issuperset(root.uid for root in roots)
+
+
+def _list_meant_records(meaning: Meaning) -> list[DeletionRecord]:
+    match meaning:
+        case RetainedDisks(choices):
+            return [disk.record for disk in chain.from_iterable(choices)]
+        case DeletionWithRecord(record=record):
+            return [record]
+        case _:
+            return []
 
 
 def _format_arguments(roots: Sequence[HistoryEntry], *, is_named: bool) -> str:
@@ -113,11 +134,12 @@ def _build_record_rows(
     volumes: Mapping[str, JsonObject],
     now: datetime,
 ) -> list[RecordRow]:
+    """Of several disks with one PVC name, only the newest shows that name."""
     rows = []
     taken = set()
     for record in records:
         name = record.display_name
-        if name in taken or record.name not in _list_selected(facts, name):
+        if name in taken or not _means_record(facts, decide_name(facts, name), record):
             name = record.name
         taken.add(name)
         entries = [] if history.denial else list_entries_of_record(history, record)
@@ -126,21 +148,8 @@ def _build_record_rows(
     return rows
 
 
-def _list_selected(facts: NameFacts, name: str) -> set[str]:
-    """Returns the UIDs of the objects, and the names of the records, that `undo NAME` restores."""
-    uids: set[str] = set()
-    records: list[DeletionRecord] = []
-    match decide_name(facts, name):
-        case DeletionInHistory(causes=causes):
-            uids = {entry.uid for entry in facts.cascades.expand(causes)}
-            records = [record for record in facts.records if record.target_uid in uids]
-        case RetainedDisks(choices):
-            for disks in choices:
-                records += [disk.record for disk in disks]
-        case DeletionWithRecord(record=record):
-            records = [record]
-        case _:
-            pass
-    for record in records:
-        uids |= {record.target_uid, record.name}
-    return uids
+def _means_record(facts: NameFacts, meaning: Meaning, record: DeletionRecord) -> bool:
+    deletion = facts.cascades.deletions.get(record.target_uid)
+    if isinstance(meaning, DeletionInHistory) and deletion:
+        return _means_deletions(facts, meaning, [deletion])
+    return record in _list_meant_records(meaning)
