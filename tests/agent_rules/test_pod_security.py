@@ -1,10 +1,13 @@
 """An agent needs approval to change the Pod Security level that a namespace enforces."""
 
+from dataclasses import replace
+
 import pytest
 
 from countersign.agent_rules.pod_security import evaluate_label_change
 from countersign.agent_rules.rule import RuleContext
 from countersign.decision.request import Operation, Request, UserInfo
+from tests.agent_rules._escalating import WITHOUT_THE_DOOR
 from tests.policies._cluster import AGENT_LABELS, AGENTS_ONLY, ALICE, DEFAULT, KIRO
 from tests.support.admission import SimulatedRequest, collect_denials, list_called_rule_webhooks
 from tests.support.agent_rules import REQUIRES_APPROVAL_PREFIX
@@ -13,6 +16,7 @@ from tests.support.objects import build_snapshot
 LEVEL = "pod-security.kubernetes.io/enforce"
 VERSION = "pod-security.kubernetes.io/enforce-version"
 RESTRICTED = {LEVEL: "restricted"}
+PRIVILEGED = {LEVEL: "privileged"}
 PINNED = {**RESTRICTED, VERSION: "v1.33"}
 
 
@@ -33,6 +37,10 @@ def build_update(old, new, *, by=KIRO):
     )
 
 
+def build_creation(labels, *, by=KIRO):
+    return replace(build_update({}, labels, by=by), operation="CREATE", old=None)
+
+
 def evaluate(old, new):
     about = ("", "v1", "namespaces", "", "payments", "payments", UserInfo(KIRO))
     documents = (build_namespace(new), build_namespace(old))
@@ -49,9 +57,12 @@ def evaluate(old, new):
         (PINNED, {**RESTRICTED, VERSION: "v1.0"}),
         (PINNED, RESTRICTED),
         ({VERSION: "v1.33"}, {}),
+        ({}, PRIVILEGED),
+        ({}, {**PRIVILEGED, VERSION: "latest"}),
+        ({VERSION: "v1.33"}, {**PRIVILEGED, VERSION: "v1.33"}),
     ],
 )
-def test_changing_or_removing_an_enforced_level_or_its_version_requires_approval(old, new):
+def test_adding_privileged_or_changing_an_enforced_level_or_version_requires_approval(old, new):
     [said] = collect_denials(AGENTS_ONLY, build_update(old, new))
     assert said.startswith(f"{REQUIRES_APPROVAL_PREFIX} With a lower level")
 
@@ -60,14 +71,34 @@ def test_changing_or_removing_an_enforced_level_or_its_version_requires_approval
     "update",
     [
         build_update({}, PINNED),
+        build_update({}, {LEVEL: "baseline"}),
+        build_update({}, {VERSION: "v1.0"}),
+        build_update({}, {"pod-security.kubernetes.io/warn": "privileged"}),
+        build_update(PRIVILEGED, {**PRIVILEGED, "team": "shop"}),
+        build_creation({}),
+        build_creation({LEVEL: "baseline"}),
+        build_creation(PINNED),
+        build_creation(PRIVILEGED, by=ALICE),
         build_update(PINNED, {**PINNED, "team": "shop"}),
         build_update({**PINNED, "pod-security.kubernetes.io/warn": "restricted"}, PINNED),
         build_update(RESTRICTED, {}, by=ALICE),
     ],
 )
-def test_first_labels_other_labels_and_peoples_changes_do_not_reach_the_webhook(update):
+def test_safe_first_labels_other_labels_and_peoples_changes_do_not_reach_the_webhook(update):
     assert list_called_rule_webhooks(AGENTS_ONLY, update) == []
     assert collect_denials(AGENTS_ONLY, update) == []
+
+
+def test_agent_is_told_to_create_a_privileged_namespace_first_and_then_label_it():
+    [said] = collect_denials(AGENTS_ONLY, build_creation(PRIVILEGED))
+    assert "Create the namespace without that label, and then add it" in said
+
+
+@pytest.mark.parametrize("built", WITHOUT_THE_DOOR)
+@pytest.mark.parametrize("write", [build_creation(PRIVILEGED), build_update({}, PRIVILEGED)])
+def test_policies_that_replace_the_webhook_deny_privileged_and_promise_no_approval(built, write):
+    [said] = collect_denials(built, write)
+    assert "Countersign cannot request now" in said
 
 
 def test_approval_covers_the_old_and_new_values_and_no_other_label():

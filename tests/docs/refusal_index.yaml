@@ -88,6 +88,7 @@ Access to nodes and the control plane:
 - Agents may not run pods with host access
 - Agents may not create PersistentVolumes on a node's own file system
 - Changing the Pod Security level that a namespace enforces
+- Create the namespace without that label, and then add it
 - Agents may not call a kubelet through the API server
 - Agents may not exec into control plane pods
 - Agents may not exec into pods that have host access

@@ -14,13 +14,11 @@ from countersign.api.names import POD_SECURITY_RESOURCE
 from countersign.api.types import Target
 from countersign.decision.classify import AccessRequest
 from countersign.kube.document import JsonObject, get_string_map
-from countersign.kube.terms import NEW, OLD, CelTerm, make_constant_term
+from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, make_constant_term
 from countersign.signatures.change_lines import format_change_lines
 
-_LABELS: Final = (
-    "pod-security.kubernetes.io/enforce",
-    "pod-security.kubernetes.io/enforce-version",
-)
+_LEVEL: Final = "pod-security.kubernetes.io/enforce"
+_LABELS: Final = (_LEVEL, "pod-security.kubernetes.io/enforce-version")
 _OLD_LABELS: Final = OLD.get_field("metadata.labels", {})
 _NEW_LABELS: Final = NEW.get_field("metadata.labels", {})
 _WARNING: Final = "With a lower level or an older version, pods in this namespace may gain access to their node, and to the credentials of all its pods."
@@ -32,13 +30,23 @@ def _is_changed(label: CelTerm) -> CelTerm:
 
 _KEYS: Final = make_constant_term(list(_LABELS))
 _IS_ENFORCED: Final = _KEYS.exists("key", lambda label: label.is_in(_OLD_LABELS))
-CHANGES_ENFORCEMENT: Final = _IS_ENFORCED & _KEYS.exists("key", _is_changed)
-"""Adding a version to an enforced level counts too, since it replaces the default, `latest`."""
+_IS_PRIVILEGED: Final = _NEW_LABELS.get_map_value(_LEVEL).equals("privileged")
+CHANGES_ENFORCEMENT: Final = IS_NEW.if_else(
+    _IS_PRIVILEGED, (_IS_ENFORCED | _IS_PRIVILEGED) & _KEYS.exists("key", _is_changed)
+)
+"""Adding a version to an enforced level counts too, since it replaces the default, `latest`.
+
+So does a first level of `privileged`, since it replaces the cluster's default level, which we
+cannot read. The other levels keep pods off the host in every version.
+"""
 
 
 def evaluate_label_change(context: RuleContext) -> Finding:
     """The approval covers both labels' old and new values, and nothing else in the update."""
     request = context.request
+    # An approval names the namespace by its UID, so the namespace must exist.
+    if request.old_object is None:
+        return f"The label {_LEVEL}=privileged requires approval, which is possible only for an existing namespace. Create the namespace without that label, and then add it."
     old = _select_labels(request.old_object)
     new = _select_labels(request.object)
     lines = format_change_lines({"metadata": {"labels": old}}, {"metadata": {"labels": new}})

@@ -242,7 +242,7 @@ _AGENT_RULES: Final = (
     ),
     AgentRule(
         "PodSecurity",
-        build_rules_for_kinds([NAMESPACES], _UPDATE),
+        build_rules_for_kinds([NAMESPACES], _WRITE),
         f"Changing the Pod Security level that a namespace enforces requires approval, which Countersign cannot request now. {_ASK_SPONSOR}",
         pod_security.CHANGES_ENFORCEMENT,
         pod_security.evaluate_label_change,
