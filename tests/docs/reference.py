@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 import yaml
 
 from countersign.agent_rules.deletion_triggers import list_rules
+from countersign.agent_rules.grantable import GRANTABLE
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS, NAMESPACE_OWNER_KINDS
 from countersign.api.deletion_triggers import ANY, DELETION_TRIGGERS
 from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
@@ -125,6 +126,10 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield "These rules stop an agent from deleting data indirectly, and from gaining more permissions. [Almost all](decision-rules.md#agent-rules) apply in every namespace. The decision log names the rule that applied, and [approval can lift some of them](decision-rules.md#access-that-reviewers-can-approve). While no environment is in Enforce mode, some rules still deny the request. The others allow it, most of them with a warning.\n"
     yield "| Rule | In Audit mode | Its denial begins with |\n|---|---|---|"
     yield from _format_agent_rules()
+    yield "\n## What an agent may grant\n"
+    yield "If an agent rule or an admission policy restricts agents' writes to a kind, that permission makes a ServiceAccount [privileged](../security/hardened-profile.md#privileged-serviceaccounts), so an agent cannot grant it. These are the exceptions. Each is harmless, or one of the [limits](../introduction/limits.md).\n"
+    yield "| Kinds | Result | Why |\n|---|---|---|"
+    yield from map(_format_grantable, GRANTABLE)
     yield "\n## Everyday tasks that need a person\n"
     yield "An agent can do these tasks after one approval:\n"
     yield from (f"- {job.title}" for job in jobs.JOBS if job.signatures)
@@ -152,6 +157,13 @@ def _format_agent_rules() -> Iterator[str]:
         rows.setdefault((in_audit, opening), []).append(link)
     for (in_audit, opening), links in rows.items():
         yield f"| {', '.join(links)} | {in_audit} | {escape(opening)} |"
+
+
+def _format_grantable(row) -> str:
+    kinds = [f"`{resource}`" for resource in row.resources]
+    kinds += [f"any kind under the policy `{policy}`" for policy in row.policies]
+    result = "limit" if row.limit else "harmless"
+    return f"| {', '.join(kinds)} | {result} | {row.reason} |"
 
 
 def _format_trigger(row) -> str:

@@ -182,9 +182,9 @@ def test_documented_kinds_and_roles_exist() -> None:
 
     def check(each: DocsPage) -> set[str]:
         roles = {text for text in each.inline_code() if re.fullmatch(r"countersign-[a-z-]+", text)}
-        return (set(re.findall(r"\b([a-z]+)\.kube-countersign\.dev\b", each.text)) - kinds) | (
-            roles - names
-        )
+        return (
+            set(re.findall(r"\b([a-z]+)(?:/status)?\.kube-countersign\.dev\b", each.text)) - kinds
+        ) | (roles - names)
 
     assert collect_errors_by_page(check) == {}
 

@@ -18,6 +18,7 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.api.names import RBAC
+from countersign.api.pod_kinds import THIRD_PARTY_POD_KINDS
 from countersign.rbac.evaluate import ANY
 
 ADMISSION: Final = "admissionregistration.k8s.io"
@@ -292,6 +293,10 @@ BYPASSES: Final = (
                 "apps", ("statefulsets", "daemonsets", "replicasets"), WRITE_VERBS, namespaced=True
             ),
             RbacPermission("batch", ("cronjobs",), WRITE_VERBS, namespaced=True),
+            *(
+                RbacPermission(group, resources, WRITE_VERBS, namespaced=True)
+                for group, resources in THIRD_PARTY_POD_KINDS.items()
+            ),
         ),
         takes_over_accounts=True,
         blocked_by=BlockedBy.ENFORCED,

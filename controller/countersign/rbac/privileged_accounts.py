@@ -13,7 +13,9 @@ from typing import Final
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS
-from countersign.api.names import GROUP
+from countersign.api.deployers import SOURCES
+from countersign.api.names import GROUP, RBAC
+from countersign.api.pod_kinds import REVISIONS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
     DELETIONS,
@@ -38,7 +40,7 @@ from countersign.decision.identify import (
     is_glob,
 )
 from countersign.rbac.assess import build_service_account_user
-from countersign.rbac.bypasses import BYPASSES, DELETE_VERBS, WRITE_VERBS, RbacPermission
+from countersign.rbac.bypasses import ADMISSION, BYPASSES, DELETE_VERBS, WRITE_VERBS, RbacPermission
 from countersign.rbac.evaluate import ANY, Binding, PolicyRule, RoleRef
 
 KUBE_SYSTEM: Final = "kube-system"
@@ -101,6 +103,41 @@ _INDIRECT_DELETION_PERMISSIONS: Final = (
     *(_build_permission(kind, WRITE_VERBS) for kind in AUTOSCALERS),
 )
 """These kinds are not protected, but can make a controller delete snapshots, rows or PVCs."""
+_RESTRICTED_CLUSTER_RESOURCES: Final = {
+    # Whoever may write these can disable Countersign's roles, or delete the ClusterRole that owns
+    # its admission policies and webhook configuration.
+    RBAC: ("clusterroles", "clusterrolebindings"),
+    GROUP: ("agentidentities", "protectedenvironments", "reviewers"),
+    ADMISSION: ("mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
+    "apiregistration.k8s.io": ("apiservices",),
+    "flowcontrol.apiserver.k8s.io": (
+        "flowschemas",
+        "flowschemas/status",
+        "prioritylevelconfigurations",
+        "prioritylevelconfigurations/status",
+    ),
+    "groupsnapshot.storage.k8s.io": ("volumegroupsnapshotcontents",),
+}
+
+
+def _list_restricted_writes() -> Iterator[RbacPermission]:
+    """Further writes that agent rules or admission policies deny only to agents.
+
+    An agent could otherwise grant them to an account that it controls. agent_rules/grantable.py
+    lists those that are left out.
+    """
+    for group, resources in _RESTRICTED_CLUSTER_RESOURCES.items():
+        for resource in resources:
+            for verbs in (DELETE_VERBS, _UPDATE_VERBS, ("create",)):
+                yield RbacPermission(group, (resource,), verbs)
+    for kind in (REVISIONS, *SOURCES.values()):
+        yield _build_permission(kind, _UPDATE_VERBS)
+        yield _build_permission(kind, ("create",))
+    for source in SOURCES.values():
+        yield _build_permission(source, _UPDATE_VERBS, "/status")
+
+
+_RESTRICTED_WRITES: Final = tuple(_list_restricted_writes())
 _PRIVILEGED_BYPASSES: Final = tuple(bypass for bypass in BYPASSES if bypass.makes_privileged)
 TAKEOVER_PERMISSIONS: Final = tuple(
     right
@@ -153,6 +190,7 @@ def list_privileged_permissions(
             if not bypass.takes_over_accounts
             for right in (*bypass.permissions, *bypass.extra_permissions)
         ),
+        *_RESTRICTED_WRITES,
     )
 
 
