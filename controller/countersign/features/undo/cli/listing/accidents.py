@@ -40,7 +40,7 @@ def _group_into_prunes(roots: Iterable[HistoryEntry]) -> Iterator[list[HistoryEn
 
 
 def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[HistoryEntry]]:
-    """Merges a namespace's last prune with those that it followed, if it is a reaction to them.
+    """Merges a namespace's last prune with earlier ones, as when an operator cleaned up after them.
 
     Earlier ones stay apart, since `--all-deletions` would also select all that came after them.
     """

@@ -71,7 +71,7 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
     deletions = DeletionList(
         accidents=_build_accident_rows(facts, shown),
         hidden_accidents=len(accidents) - len(shown),
-        records=_build_record_rows(facts, history, restorable, volumes, now),
+        record_rows=_build_record_rows(facts, history, restorable, volumes, now),
     )
     print_deletion_list(terminal, deletions, now)
 

@@ -82,7 +82,7 @@ def _format_review_command(place: ObjectLocation) -> str:
 
 
 def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
-    """Asks before objects go into another namespace than their own, which only has its name."""
+    """Asks before objects go into a namespace that has the name of theirs, but another UID."""
     if context.options.into_existing or context.options.replace:
         return plan
     begun = _find_begun_namespaces(context, plan)

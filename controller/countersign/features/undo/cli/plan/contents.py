@@ -58,10 +58,10 @@ def add_contents_of_records(context: Context, draft: Draft) -> Draft:
 def _reopen_for_released_volumes(
     context: Context, record: DeletionRecord, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
-    """While a volume of the deletion has no PVC, only this record can rebind it.
+    """Clears the marks `undone` of the PVCs and their workloads, if a volume is still released.
 
-    The PVCs and their workloads then do not count as undone, nor does anything else if the whole
-    namespace was deleted again.
+    Only this record can bind that volume again. If the whole namespace was deleted again, it clears
+    the marks of all changes.
     """
     if not record.has_released_volume(read_volumes_of(context.cluster, [record])):
         return list(changes)
@@ -90,7 +90,7 @@ def _keep_created_objects(
 
 
 def add_cascades(context: Context, draft: Draft) -> Draft:
-    """Each change counts once."""
+    """Adds the selection's causes and their effects, unless the draft has them already."""
     selection = draft.selection
     changes = {(change.entry.name, change.entry.place): change for change in draft.changes}
     for change in load_cascades(
@@ -106,13 +106,13 @@ def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
     changes = list(draft.changes)
     known = {change.entry.place for change in changes if change.selected}
     for namespace in draft.selection.deleted_namespaces:
-        claims = find_unrecorded_claims(namespace, draft.selection.cascades, context.records)
+        claims = find_claims_without_entries(namespace, draft.selection.cascades, context.records)
         changes += [claim for claim in claims if claim.entry.place not in known]
         known.update(claim.entry.place for claim in claims)
     return draft._replace(changes=changes)
 
 
-def find_unrecorded_claims(
+def find_claims_without_entries(
     namespace: HistoryEntry, cascades: Cascades, records: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
     """Returns the namespace's PVCs that the history has missed or evicted, as saved with their disks."""
@@ -131,7 +131,7 @@ def find_unrecorded_claims(
 
 
 def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
-    """Their steps restore nothing, and only report the loss."""
+    """Adds steps that only report the loss of objects in the records' inventories."""
     seen = []
     for record in draft.selection.records:
         seen += parse_inventory(record.inventory)

@@ -94,7 +94,7 @@ def identify_release(step: UndoStep) -> UndoStep:
 
 
 def _is_revision(place: ObjectLocation, document: JsonObject, *, if_too_large: bool) -> bool:
-    """`if_too_large` is the answer with which the caller deletes less."""
+    """Returns `if_too_large` if the object is too large to be read. Pass the safer answer."""
     try:
         return holds_revision(place, document)
     except ReleaseTooLargeError:

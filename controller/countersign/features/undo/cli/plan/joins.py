@@ -2,6 +2,7 @@
 
 To add a reason, give `JoinReason` (step.py) a member, and `_JOINS` a row. The row's function adds
 changes or steps to the draft. If it needs the history of another namespace, it widens the draft's.
+To tell the user why, it gives its steps a note (notes.py).
 """
 
 from collections.abc import Callable, Sequence
@@ -22,7 +23,7 @@ class _Timing(Enum):
     """These add changes. All changes of one object then become one step."""
     ONCE = auto()
     REPEATED = auto()
-    """These run again for what they have added, since it may need further objects."""
+    """These run again until `add_needed_copies` has checked every step. Keep them together."""
 
 
 class _Join(NamedTuple):

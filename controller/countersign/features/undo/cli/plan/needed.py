@@ -26,7 +26,7 @@ from countersign.features.undo.history.entry import HistoryEntry
 
 
 def add_retained_claims(context: Context, draft: Draft) -> Draft:
-    """It also decides for every PVC whether it can get its old volume."""
+    """Adds the PVCs of restored objects, and decides for every PVC whether it gets its old volume."""
     records = context.records
     steps = list(draft.steps)
     names = [get_volume_name(step.wanted) for step in steps if needs_old_volume(step)]
@@ -39,7 +39,10 @@ def add_retained_claims(context: Context, draft: Draft) -> Draft:
 
 
 def add_needed_copies(context: Context, draft: Draft) -> Draft:
-    """The history then covers every absent object, so that the verdict can name an older copy."""
+    """Adds the absent objects that the unchecked steps need, if they went in the same minutes.
+
+    It widens the history to all absent objects, so that the verdict can name an older copy.
+    """
     absent = find_unmet_needs(context.cluster, draft.steps, draft.checked).absent
     places = {need.place for need in absent}
     scope = build_scope(place.effective_namespace for place in places)
@@ -88,7 +91,7 @@ def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -
 
 
 def add_namespaces_of_claims(context: Context, draft: Draft) -> Draft:
-    """Each namespace returns as it was last saved with one of the PVCs."""
+    """Adds the absent namespaces of retained PVCs, each as it was last saved with one of them."""
     volumes = {get_volume_name(step.wanted) for step in draft.steps if needs_old_volume(step)}
     planned = {step.place for step in draft.steps}
     saved = {}

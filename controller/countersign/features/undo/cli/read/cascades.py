@@ -24,7 +24,7 @@ _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
 def read_cascades(cluster: KubectlClient, entries: Iterable[HistoryEntry]) -> Cascades:
     """Links the deletions among the entries, except those that `undo` has made or caused.
 
-    An attempt that its object has survived has caused nothing, so it reads the objects of causes.
+    It reads the live object of each cause. If that still exists, the deletion was denied.
     """
     cascades = Cascades(entries)
     causes = list(filter(cascades.has_effects, cascades.deletions.values()))

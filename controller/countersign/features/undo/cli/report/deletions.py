@@ -37,14 +37,14 @@ class RecordRow(NamedTuple):
 class DeletionList(NamedTuple):
     accidents: Sequence[AccidentRow]
     hidden_accidents: int
-    records: Sequence[RecordRow]
+    record_rows: Sequence[RecordRow]
 
 
 def print_deletion_list(terminal: Terminal, deletions: DeletionList, now: datetime) -> None:
     if deletions.accidents:
         _print_accidents(terminal, deletions, now)
-    if deletions.records:
-        _print_records(terminal, deletions.records, now)
+    if deletions.record_rows:
+        _print_records(terminal, deletions.record_rows, now)
     elif not deletions.accidents:
         terminal.print_line(
             f"There is no approved deletion to restore. To list the changes that agents made without approval, run: {get_program_name()} changes"
@@ -72,7 +72,7 @@ def _print_accidents(terminal: Terminal, deletions: DeletionList, now: datetime)
     )
 
 
-def _print_records(terminal: Terminal, records: Sequence[RecordRow], now: datetime) -> None:
+def _print_records(terminal: Terminal, record_rows: Sequence[RecordRow], now: datetime) -> None:
     rows = [
         (
             name,
@@ -82,12 +82,12 @@ def _print_records(terminal: Terminal, records: Sequence[RecordRow], now: dateti
             describe_approvers(record),
             format_short_duration(record.until - now),
         )
-        for name, record, deleted in records
+        for name, record, deleted in record_rows
     ]
     program = get_program_name()
     terminal.print_table(("NAME", "RETAINED", "DELETED", "BY", "APPROVED BY", "TIME LEFT"), rows)
     terminal.print_line(f"\nTo restore one, run: {program} undo NAME")
-    if any(row.record.kind is RecordKind.RELEASED for row in records):
+    if any(row.record.kind is RecordKind.RELEASED for row in record_rows):
         terminal.print_line(
             f"To restore the retained disks of a namespace, run: {program} undo NAMESPACE"
         )

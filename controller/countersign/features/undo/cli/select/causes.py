@@ -57,9 +57,10 @@ def describe_choice(namesakes: Sequence[HistoryEntry], causes: Sequence[HistoryE
 
 
 def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) -> Selection:
-    """Makes causes of the selected deletions, and of what `-n`, `--by` and `--since` select.
+    """Adds deletions to `Selection.causes`, so that their effects are restored too.
 
-    It does so only if `recordDeletions: Always` has recorded one of them, or one of their effects.
+    These are the selected deletions, and those that `-n`, `--by` and `--since` match together.
+    It adds none unless `recordDeletions: Always` has recorded one of them, or one of their effects.
     """
     deleted = _list_selected_deletions(context, selection)
     if not (deleted or wanted.by):
@@ -88,7 +89,7 @@ def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) ->
 
 
 def _list_selected_deletions(context: Context, selection: Selection) -> list[HistoryEntry]:
-    """What the selected changes have both created and deleted is left out, unless it returns."""
+    """It leaves out scratch objects, which the selected changes created and which stay deleted."""
     entries = [change.entry for change in selection.changes if change.selected and change.entry.uid]
     for record in selection.records:
         entries += list_entries_of_record(selection.history, record)

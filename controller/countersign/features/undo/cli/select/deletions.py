@@ -150,7 +150,7 @@ def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedCh
         live = found[entry.place]
         if not live or is_terminating(live):
             return True
-        # The copies in a record of commit 588f86bd have no UID.
+        # The oldest format of records (588f86bd) holds copies of the objects, without their UIDs.
         if entry.uid and entry.uid != get_uid(live):
             return True
     return False

@@ -1,7 +1,7 @@
 """Finds out whether the history has evicted a part of what the user has selected.
 
 An evicted entry leaves only a time in the ConfigMap `REACH`. Every selection is compared with those
-times here, also one of which no entry is left.
+times here, even if all its entries are evicted.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,6 +1,10 @@
 """Decides what the single NAME in `undo NAME` means: one pure function of all known facts.
 
 The list of `undo` asks the same function, so a name that it prints selects what it has listed.
+Several names, or a name with `--by` or `--since`, are only a filter (read/history_filter.py).
+
+To add a kind of name, add a rule. name_facts.py reads what it must know, from the part of the
+history that scope.py chooses. For a new `Meaning`, mypy names the `match` that needs a case.
 """
 
 from collections.abc import Sequence
@@ -70,15 +74,16 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
     """Returns what `undo NAME -n NAMESPACE` means. The first rule that applies decides.
 
     1. The name of a change that is a deletion means that deletion, with all that it caused.
-    2. An object's name means its latest deletion and those of its namesakes. That holds if the
-       history has more of them than one record, and nothing has happened to the object since.
+    2. An object's name means its latest deletion, with those of other kinds that had the same name.
+       This rule does not apply if one deletion record covers them, or the object has changed since.
     3. The name of a PVC, a namespace or a volume means its disks that are always retained.
     4. The name of a deletion record, or of its target, means the latest executed such deletion.
     5. The name of a namespace whose approval was not used means nothing.
     6. The name of a change request without a record means the deletion that it allowed.
     7. Any other name means the latest change that it matches.
 
-    Rules 1 and 2 leave an agent's ordinary deletion to the later ones.
+    Rules 1 and 2 apply only if `recordDeletions: Always` has recorded a part of the deletion, or if
+    several kinds with that name went together, one of them with approval.
     """
     qualified = HistoryFilter(namespace=namespace).qualify(name)
     deletion = _find_latest_deletion(facts, name)
@@ -152,7 +157,7 @@ def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:
 
 
 def _is_ordinary_change(facts: NameFacts, deletion: DeletionInHistory) -> bool:
-    """Whether `recordDeletions: Always` adds nothing to it, and it has no approved namesake."""
+    """Whether neither condition for rules 1 and 2 holds."""
     if deletion.records:
         return False
     return not any(entry.always for entry in facts.cascades.expand(deletion.causes))

@@ -31,7 +31,7 @@ class Selection(NamedTuple):
     """Each of these deletions is restored with all that `cascades` says it has caused."""
     cascades: Cascades = Cascades(())
     is_gone_again: bool = False
-    """Whether the named object is absent, so that what an earlier run restored has gone with it."""
+    """Whether the named object is absent. Its effects then return even if they are marked as undone."""
     notes: Sequence[str] = ()
     """They say how the arguments were understood, before anything is awaited."""
     warnings: Sequence[str] = ()

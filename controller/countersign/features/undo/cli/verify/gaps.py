@@ -7,7 +7,7 @@ from countersign.api.names import MANUAL
 from countersign.api.types import GroupResource
 from countersign.cli.program_name import get_program_name
 from countersign.decision.undo_window import UNRETAINABLE_KINDS
-from countersign.features.undo.cli.plan.contents import find_unrecorded_claims
+from countersign.features.undo.cli.plan.contents import find_claims_without_entries
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
@@ -49,7 +49,7 @@ def _find_gaps_in_history(
             is_failure=True,
         )
     for namespace in selection.deleted_namespaces:
-        has_missed_claims = find_unrecorded_claims(namespace, selection.cascades, records)
+        has_missed_claims = find_claims_without_entries(namespace, selection.cascades, records)
         if has_missed_claims or not _has_default_account(selection.cascades.expand([namespace])):
             yield UndoFinding(
                 namespace.place.display_name,

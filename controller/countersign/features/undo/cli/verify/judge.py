@@ -79,7 +79,7 @@ def judge_readiness(
 def _list_limits(
     selection: Selection, plan: Plan, results: Sequence[StepResult]
 ) -> Iterator[UndoFinding]:
-    """Yields what the selected sources never hold."""
+    """Yields notes on what this kind of selection can never restore, such as pods."""
     if any(change.selected and change.entry.always for change in plan.changes):
         yield UndoFinding(
             "",

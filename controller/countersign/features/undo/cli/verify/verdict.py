@@ -1,7 +1,8 @@
 """The one value that says how an undo has gone, or how a dry run expects it to go.
 
 The exit status and the last line follow from it. To add a finding, give `FindingCause` a member,
-and return an `UndoFinding` from one of the functions that judge.py calls.
+and create an `UndoFinding`, with `is_failure` if it makes the status 1. Do that in gaps.py if the
+plan already shows it, so that a dry run reports it too. Otherwise do it in `judge` (judge.py).
 """
 
 from collections.abc import Sequence
