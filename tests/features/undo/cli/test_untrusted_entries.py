@@ -44,6 +44,16 @@ def test_grant_is_skipped_without_consent_and_the_rest_is_restored(shop, grant, 
     assert shop.read(grant)
 
 
+def test_privileged_namespace_is_not_created_without_consent_nor_without_its_labels(shop):
+    labels = {"pod-security.kubernetes.io/enforce": "privileged"}
+    namespace = shop.create(build("Namespace", "nodes", "", metadata={"labels": labels}))
+    lost = shop.lose(namespace="nodes")
+    shop.delete(namespace)
+    assert (shop.undo(), shop.calls, "add --privileged" in shop.shown) == (1, [], True)
+    assert (shop.undo(privileged=True), bool(shop.read(lost))) == (0, True)
+    assert shop.read(namespace)["metadata"]["labels"] == labels
+
+
 @pytest.mark.parametrize(("answer", "status"), [("y", 0), ("n", 1)])
 def test_second_question_decides_only_about_the_privileged_objects(shop, answer, status):
     register(shop, ACCOUNT)

@@ -36,16 +36,10 @@ def list_open_roots(
     """Returns the open deletions that no other caused, and that none of the records includes."""
     open_entries = {}
     for root in cascades.roots:
-        if is_housekeeping(root):
+        entries = [entry for entry in cascades.expand([root]) if _is_open(history, entry)]
+        if is_housekeeping(root) or not any(entry.always for entry in entries):
             continue
-        entries = [
-            entry
-            for entry in cascades.expand([root])
-            if entry.name not in history.undone
-            and not would_creation_start_backup_or_job(entry.place)
-        ]
-        has_copies = any(entry.always for entry in entries)
-        if has_copies and not any(record.includes(root) for record in records):
+        if not any(record.includes(root) for record in records):
             open_entries[root] = entries
     live = try_reading_live_objects(cluster, (root.place for root in open_entries)).found
     absent = []
@@ -60,6 +54,10 @@ def list_open_roots(
             doubtful += entries
     replaced = _find_replaced(cluster, reader, history, doubtful)
     return absent + [root for root in recreated if not replaced.issuperset(open_entries[root])]
+
+
+def _is_open(history: History, entry: HistoryEntry) -> bool:
+    return not (entry.name in history.undone or would_creation_start_backup_or_job(entry.place))
 
 
 def _find_replaced(

@@ -7,12 +7,14 @@ would disagree. The functions raise CountersignError.
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
+from itertools import chain
 from typing import Final
 
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.helm import HelmUpgrade, find_helm_upgrades
 from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
+from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import History, HistoryScope, build_scope
 from countersign.features.undo.cli.select.selection import SelectionKind
 from countersign.features.undo.history.entry import HistoryEntry
@@ -22,14 +24,12 @@ _LONGEST_UPGRADE: Final = timedelta(days=1)
 
 def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
     by_release: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
-    selected: list[HistoryEntry] = []
     for step in draft.steps:
         if step.release and step.changes:
-            entries = [change.entry for change in step.changes]
-            by_release[step.release] += entries
-            selected += entries
-    if draft.selection.kind is not SelectionKind.CHANGES or not selected:
+            by_release[step.release] += [change.entry for change in step.changes]
+    if draft.selection.kind is not SelectionKind.CHANGES or not by_release:
         return draft
+    selected = list(chain.from_iterable(by_release.values()))
     since = min(entry.at for entry in selected) - _LONGEST_UPGRADE
     homes = build_scope(release.partition("/")[0] for release in by_release)
     history = context.reader.widen(draft.history, homes)
@@ -42,12 +42,18 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
     history = context.reader.widen(history, scope)
     evidence = history.list_ordinary_entries(scope._replace(since=since))
     wider = plan_steps(context, context.reader.load_changes(history, entries, evidence))
+    return draft._replace(history=history, steps=_merge_steps(draft.steps, wider, upgrades))
+
+
+def _merge_steps(
+    steps: Sequence[UndoStep], wider: Sequence[UndoStep], upgrades: Sequence[HelmUpgrade]
+) -> list[UndoStep]:
+    """Of `wider`, it takes only the objects of the releases whose new revisions are genuine."""
     revisions = {upgrade.creation.place for upgrade in upgrades}
     releases = {step.release for step in wider if step.revision and step.place in revisions}
     of_releases = [step for step in wider if step.release in releases]
     places = {step.place for step in of_releases}
-    others = [step for step in draft.steps if step.place not in places]
-    return draft._replace(history=history, steps=[*of_releases, *others])
+    return [*of_releases, *(step for step in steps if step.place not in places)]
 
 
 def _find_selected_upgrades(

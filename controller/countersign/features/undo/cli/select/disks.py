@@ -67,14 +67,20 @@ def list_disk_choices(
     The result is empty if the name is that of an approved deletion, or of one of own work.
     """
     named = find_released_records(records, name)
-    if any(name in record.namespaces for record in named):
-        if any(record.is_namespace and record.display_name == name for record in executed):
+    targets = [record for record in records if record.display_name == name]
+    if any(name in record.namespaces for record in named):  # It names a namespace.
+        if any(record.is_namespace and record in executed for record in targets):
             return []
-        named = _drop_outdated(named)
-    elif not any(record.display_name == name for record in named):
-        if any(record.display_name == name for record in records):
-            return []  # A volume has the name of a deleted object, which comes first.
-        return [[disk] for disk in disks if name == disk.name or disk.record in named]
+        return _group_by_claim(_drop_outdated(named), disks)
+    if any(record in targets for record in named):  # It names a PVC.
+        return _group_by_claim(named, disks)
+    if targets:  # A volume has the name of a deleted object, which comes first.
+        return []
+    return [[disk] for disk in disks if name == disk.name or disk.record in named]
+
+
+def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> list[list[Disk]]:
+    """It leaves out a PVC whose only disk belongs to a larger deletion."""
     choices = []
     for claim in sorted({record.display_name for record in named}):
         found = [disk for disk in disks if disk.claim == claim]
