@@ -12,7 +12,7 @@ from countersign.features.undo.cli.read.history import (
 )
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.kube.errors import CountersignError
-from tests.features.undo.cli._deletions import PRUNE, create, delete
+from tests.features.undo.cli._deletions import PRUNE, create, delete, list_deletions
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build, build_helm_record, refer_to
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import NOW
@@ -52,6 +52,7 @@ def list_names(history, scope):
         (SHOP, build_scope(["shop", ""])),
         (SHOP, EVERYTHING),
         (HistoryScope(since=NOW), SHOP),
+        (HistoryScope(is_ordinary=True), SHOP),
     ],
 )
 def test_question_outside_the_scope_is_an_error(shop, read, asked):
@@ -104,6 +105,13 @@ def test_undo_in_one_namespace_reads_no_other_and_nothing_after_a_write(shop, re
         assert selector.endswith(
             ("/namespace in (shop)", "/namespace in (,shop)", "/namespace in ()")
         )
+
+
+def test_list_and_changes_read_no_entries_that_they_cannot_show(shop, reads):
+    list_deletions(shop)
+    assert reads == []
+    shop.changes()
+    assert reads == ["kube-countersign.dev/history in (1)"]
 
 
 def test_filter_with_a_time_reads_earlier_entries_only_where_it_matches(shop, reads):

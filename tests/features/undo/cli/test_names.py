@@ -10,6 +10,7 @@ from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._deletions import create, delete, list_deletions, list_names
 from tests.features.undo.cli._history import FORBIDDEN, build, locate
 from tests.features.undo.history._recorded import COLLECTOR
+from tests.support.objects import KIRO
 
 REQUEST = "delete-deployment-web-0123abcd"
 
@@ -94,6 +95,36 @@ def test_only_the_row_of_the_latest_deletion_has_the_name_that_two_rows_share(
     else:
         delete(shop, create(shop, "db"), "erin")
         assert list_arguments(shop) == ["shop/db", record]
+
+
+def lose_cluster_role_with_a_secret(shop):
+    role = shop.create(build("ClusterRole", "db", ""))
+    part = create(shop, "part", owner=role)
+    change = shop.delete(role)
+    delete(shop, part, COLLECTOR)
+    return change, role, part
+
+
+def test_change_of_a_cluster_scoped_owner_restores_it_again_after_an_unrecorded_deletion(shop):
+    change, *lost = lose_cluster_role_with_a_secret(shop)
+    for _ in range(2):
+        assert (shop.undo(change, privileged=True), all(map(shop.read, lost))) == (0, True)
+        for document in lost:
+            shop.delete(document, by="")
+
+
+def test_row_of_a_cluster_scoped_owner_selects_it_also_after_it_was_created_again(shop):
+    _, role, part = lose_cluster_role_with_a_secret(shop)
+    shop.create(role, KIRO)
+    [name] = list_arguments(shop)
+    assert (shop.undo(name, privileged=True), bool(shop.read(part))) == (0, True)
+
+
+def test_namespace_that_is_named_like_a_change_is_still_understood(shop):
+    change = shop.delete(create(shop, "key"))
+    shop.approve_deletion(shop.add_namespace(change))
+    with pytest.raises(CountersignError, match="Nothing was deleted with the approval"):
+        shop.undo(change)
 
 
 def test_row_of_a_deletion_that_is_open_again_does_not_have_a_name_that_selects_nothing(shop):

@@ -25,7 +25,7 @@ from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
 from countersign.features.undo.cli.select.changes import match_entries
-from countersign.features.undo.cli.select.scope import read_matching_history
+from countersign.features.undo.cli.select.scope import read_history_for_changes
 from countersign.features.undo.history.entry import CONNECT, CREATE, DELETE, UPDATE, HistoryEntry
 from countersign.features.undo.history.eviction import DELETIONS, UPDATES
 from countersign.features.undo.history.evidence import RecordedChange, group_changes_by_object
@@ -125,10 +125,8 @@ def show_changes(
 ) -> None:
     """Raises CountersignError."""
     reader = HistoryReader(cluster)
-    history = read_matching_history(reader, history_filter)
-    scope = history.scope._replace(since=history_filter.since)
-    list_entries = history.list_entries if history_filter.names else history.list_ordinary_entries
-    evidence = list_entries(scope)
+    history = read_history_for_changes(reader, history_filter)
+    evidence = history.list_entries(history.scope._replace(since=history_filter.since))
     entries = match_entries(reader.store, history, history_filter, evidence)
     if not (history_filter.names or history_filter.namespace):
         entries = [each for each in entries if each.author]

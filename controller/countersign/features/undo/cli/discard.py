@@ -40,7 +40,7 @@ from countersign.features.undo.cli.select.disks import (
     find_released_records,
     list_disks,
 )
-from countersign.features.undo.cli.select.scope import read_matching_history
+from countersign.features.undo.cli.select.scope import read_history_of_names
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
@@ -106,7 +106,7 @@ def discard_retained_data(
         _discard_deletions(cluster, terminal, records, retained, "", (), yes=yes)
         return 0
     reader = HistoryReader(cluster)
-    history = read_matching_history(reader, HistoryFilter(names=[name]), records)
+    history = read_history_of_names(reader, HistoryFilter(names=[name]), records)
     executed = select_executed(cluster, reader, history, list_records_named(records, name))
     chosen = _select_records(terminal, records, executed, retained, name, may_ask=not yes)
     others = [each for each in records if name in each.namespaces and each not in chosen]

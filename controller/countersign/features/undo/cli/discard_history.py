@@ -12,7 +12,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.changes import match_entries
-from countersign.features.undo.cli.select.scope import read_matching_history
+from countersign.features.undo.cli.select.scope import read_history_of_names
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.errors import CountersignError
 
@@ -23,7 +23,7 @@ def list_entries_of_namespace(
     """Returns the entries of the namespace `name` that the `remaining` deletions do not need.
 
     The list is empty if `name` is also the name of a change or of another cluster-scoped object.
-    The history must be the one that `read_matching_history` returns for this name.
+    The history must be the one that `read_history_of_names` returns for this name.
     """
     history.check_readable()
     own = []
@@ -50,7 +50,7 @@ def discard_history_entries(
     """
     reader = HistoryReader(cluster)
     wanted = HistoryFilter(names=[name])
-    history = read_matching_history(reader, wanted)
+    history = read_history_of_names(reader, wanted)
     stored = history.list_stored_entries(history.scope)
     entries = match_entries(reader.store, history, wanted, stored)
     if only_secret_values:

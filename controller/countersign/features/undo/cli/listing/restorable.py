@@ -13,8 +13,12 @@ from countersign.cli.kubectl import KubectlClient, run_concurrently
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.listing.accidents import group_into_accidents
 from countersign.features.undo.cli.listing.open_deletions import list_open_roots
-from countersign.features.undo.cli.read.cascades import format_all_deletions_flags, read_cascades
-from countersign.features.undo.cli.read.history import EVERYTHING, History
+from countersign.features.undo.cli.read.cascades import (
+    LONGEST_PRUNE,
+    format_all_deletions_flags,
+    read_cascades,
+)
+from countersign.features.undo.cli.read.history import EVERYTHING, History, HistoryScope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import list_retained_volumes
@@ -26,7 +30,11 @@ from countersign.features.undo.cli.report.deletions import (
     describe_time_since_deletion,
     print_deletion_list,
 )
-from countersign.features.undo.cli.select.deletions import list_entries_of_record, select_executed
+from countersign.features.undo.cli.select.deletions import (
+    build_scope_of_records,
+    list_entries_of_record,
+    select_executed,
+)
 from countersign.features.undo.cli.select.name_facts import NameFacts, read_name_facts
 from countersign.features.undo.cli.select.names import (
     DeletionInHistory,
@@ -49,8 +57,8 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
         lambda: list_retained_volumes(cluster),
         lambda: HistoryReader(cluster),
     )
-    history = reader.read(EVERYTHING)
-    cascades = read_cascades(cluster, history.list_entries(EVERYTHING))
+    history = reader.read(_choose_scope(reader, records))
+    cascades = read_cascades(cluster, history.list_entries(history.scope))
     accidents = group_into_accidents(list_open_roots(cluster, reader, history, cascades, records))
     # Namespaces come first, so that other deletions do not push them off the list.
     accidents.sort(key=lambda roots: (not roots[0].place.namespace, roots[0].at), reverse=True)
@@ -74,6 +82,16 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
         record_rows=_build_record_rows(facts, history, restorable, volumes, now),
     )
     print_deletion_list(terminal, deletions, now)
+
+
+def _choose_scope(reader: HistoryReader, records: Sequence[DeletionRecord]) -> HistoryScope:
+    """Without `recordDeletions: Always`, only the records' deletions and their namesakes matter."""
+    if reader.has_always_recorded():
+        return EVERYTHING
+    scope = build_scope_of_records(records)
+    if scope.since:
+        return scope._replace(since=scope.since - LONGEST_PRUNE)
+    return scope
 
 
 def _is_restorable(record: DeletionRecord, volumes: Mapping[str, JsonObject]) -> bool:

@@ -22,14 +22,18 @@ class HistoryScope(NamedTuple):
     namespaces: frozenset[str] | None = None
     """None means all namespaces and the cluster scope."""
     since: datetime | None = None
+    is_ordinary: bool = False
+    """Whether it leaves out the deletions that only `recordDeletions: Always` has recorded."""
 
     def includes(self, entry: HistoryEntry) -> bool:
-        if self.since and entry.at < self.since:
+        if (self.since and entry.at < self.since) or (self.is_ordinary and entry.always):
             return False
         return self.namespaces is None or entry.place.effective_namespace in self.namespaces
 
     def covers(self, other: "HistoryScope") -> bool:
         if self.since and not (other.since and other.since >= self.since):
+            return False
+        if self.is_ordinary and not other.is_ordinary:
             return False
         if self.namespaces is None:
             return True
@@ -53,7 +57,7 @@ def build_scope_of_effects(namespaces: Iterable[str]) -> HistoryScope:
 
 
 def join_scopes(first: HistoryScope, second: HistoryScope) -> HistoryScope:
-    """Returns the namespaces of both scopes, without a limit on the time."""
+    """Returns the namespaces of both scopes, with all their entries."""
     if first.namespaces is None or second.namespaces is None:
         return EVERYTHING
     return HistoryScope(first.namespaces | second.namespaces)
@@ -88,7 +92,6 @@ class History(NamedTuple):
     """It is set if the user may not read the history, which then has no entries."""
 
     def list_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
-        """The result includes the deletions that only `recordDeletions: Always` has recorded."""
         self._check_scope(scope)
         namespaces = self.by_namespace.keys() if scope.namespaces is None else scope.namespaces
         entries: list[HistoryEntry] = []
@@ -97,8 +100,7 @@ class History(NamedTuple):
         return entries
 
     def list_ordinary_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
-        """The result lacks the deletions that only `recordDeletions: Always` has recorded."""
-        return [entry for entry in self.list_entries(scope) if not entry.always]
+        return self.list_entries(scope._replace(is_ordinary=True))
 
     def list_stored_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
         """The result has a change twice if it is stored twice."""

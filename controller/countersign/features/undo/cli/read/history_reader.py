@@ -78,9 +78,10 @@ class HistoryReader:
         if history.scope.covers(scope):
             return history
         wider = join_scopes(history.scope, scope)
-        if wider.namespaces is None or history.scope.namespaces is None or history.scope.since:
+        known = history.scope.namespaces
+        if wider.namespaces is None or known is None or history.scope != HistoryScope(known):
             return self.read(wider)
-        missing = HistoryScope(wider.namespaces - history.scope.namespaces)
+        missing = HistoryScope(wider.namespaces - known)
         return self._replace_part(history._replace(scope=wider), missing)
 
     def refresh(self, history: History, scope: HistoryScope) -> History:
@@ -132,6 +133,18 @@ class HistoryReader:
                 earlier = undone.setdefault(name, left)
                 undone[name] = [field for field in left if field in earlier]
         return undone
+
+    def has_always_recorded(self) -> bool:
+        """Whether `recordDeletions: Always` has recorded anything that the user may read."""
+        if not self.store.namespace:
+            return False
+        path = f"{self.store.root}/configmaps"
+        try:
+            return any(list_all_pages(self._cluster, path, f"{LABEL_HISTORY}={ALWAYS}", limit="1"))
+        except KubectlError as error:
+            if not error.is_forbidden:
+                raise
+            return False
 
     def find_namespaces_of(self, name: str) -> set[str]:
         """Returns where the change or the undo run with this name took place, if there is one."""
@@ -211,7 +224,8 @@ class HistoryReader:
 
 
 def _build_selectors(scope: HistoryScope) -> list[str]:
-    common = f"{LABEL_HISTORY} in ({FORMAT},{ALWAYS})"
+    formats = FORMAT if scope.is_ordinary else f"{FORMAT},{ALWAYS}"
+    common = f"{LABEL_HISTORY} in ({formats})"
     if scope.since:
         common += f",{LABEL_SECOND}>{max(int(scope.since.timestamp()) - 1, 0)}"
     if scope.namespaces is None:

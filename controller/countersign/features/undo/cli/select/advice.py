@@ -50,8 +50,9 @@ def advise_on_namespace(namespace: str) -> str:
 def suggest_matching_filters(reader: HistoryReader, history: History, namespace: str) -> str:
     """Says which filters match changes in the namespace, or in any if it is "". Raises KubectlError."""
     scope = build_scope([namespace]) if namespace else EVERYTHING
+    scope = scope._replace(is_ordinary=True)
     counts: Counter[str] = Counter()
-    for entry in reader.widen(history, scope).list_ordinary_entries(scope):
+    for entry in reader.widen(history, scope).list_entries(scope):
         if entry.author:
             flags = f"--by {entry.author} -n {entry.place.effective_namespace}"
             counts[flags.removesuffix(" -n ")] += 1

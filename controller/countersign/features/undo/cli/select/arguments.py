@@ -82,6 +82,7 @@ def _select_by_name(
     context: Context, history: History, wanted: HistoryFilter, facts: NameFacts, choose: ChooseDisk
 ) -> Selection:
     name = wanted.qualify(wanted.names[0])
+    retained = facts.disks.get(name, ())
     meaning = decide_name(facts, wanted.names[0], wanted.namespace)
     match meaning:
         case DeletionInHistory(causes, records, namesakes, is_gone):
@@ -97,16 +98,16 @@ def _select_by_name(
         case RetainedDisks(choices):
             disks = list(map(choose, choices))
             claims = [claim for disk in disks for claim in disk.record.unpack_claims()]
-            notes = describe_other_disks(facts.records, facts.volumes, name, disks)
+            notes = describe_other_disks(facts.records, retained, name, disks)
             own_records = [disk.record for disk in disks]
             return Selection(SelectionKind.DISKS, history, claims, own_records, notes=notes)
         case DeletionWithRecord(record, older):
-            notes = describe_other_disks(facts.records, facts.volumes, name, ())
+            notes = describe_other_disks(facts.records, retained, name, ())
             notes += describe_older_deletions(name, older)
             return Selection(SelectionKind.DELETION, history, records=[record], notes=notes)
         case LatestChange(change):
             selection = _select_latest_change(context, history, wanted._replace(names=[change]))
-            notes = describe_other_disks(facts.records, facts.volumes, name, ())
+            notes = describe_other_disks(facts.records, retained, name, ())
             return selection._replace(notes=notes)
         case UnusableName(explanation):
             raise CountersignError(explanation)

@@ -6,7 +6,7 @@ Several disks can have had one PVC name, when a GitOps tool has recreated the PV
 again. The newest may then be the tool's empty one, so the user chooses.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
@@ -58,18 +58,19 @@ def is_name_of_disks(records: Sequence[DeletionRecord], name: str) -> bool:
 
 def list_disk_choices(
     records: Sequence[DeletionRecord],
-    executed: Sequence[DeletionRecord],
+    executed: Collection[str],
     disks: Sequence[Disk],
     name: str,
 ) -> list[list[Disk]]:
     """For each PVC that the name selects, returns the disks among which the user chooses.
 
+    `executed` has the names of the records whose deletions were made.
     The result is empty if the name is that of an approved deletion, or of one of own work.
     """
     named = find_released_records(records, name)
     targets = [record for record in records if record.display_name == name]
     if any(name in record.namespaces for record in named):  # It names a namespace.
-        if any(record.is_namespace and record in executed for record in targets):
+        if any(record.is_namespace and record.name in executed for record in targets):
             return []
         return _group_by_claim(_drop_outdated(named), disks)
     if any(record in targets for record in named):  # It names a PVC.
@@ -81,9 +82,12 @@ def list_disk_choices(
 
 def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> list[list[Disk]]:
     """It leaves out a PVC whose only disk belongs to a larger deletion."""
+    by_claim: dict[str, list[Disk]] = {}
+    for disk in disks:
+        by_claim.setdefault(disk.claim, []).append(disk)
     choices = []
     for claim in sorted({record.display_name for record in named}):
-        found = [disk for disk in disks if disk.claim == claim]
+        found = by_claim.get(claim, [])
         begun = [disk for disk in found if disk.record.restoring_into]
         if len(begun) == 1:  # The user has chosen already, and repeats the command.
             found = begun
@@ -94,16 +98,17 @@ def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> l
 
 def describe_other_disks(
     records: Sequence[DeletionRecord],
-    volumes: Mapping[str, JsonObject],
+    disks: Sequence[Disk],
     name: str,
     chosen: Sequence[Disk],
 ) -> list[str]:
     """Returns a note for each released disk that has the name, and is not restored."""
-    named = find_released_records(records, name)
+    named = {record.name for record in find_released_records(records, name)}
+    restored = {disk.name for disk in chosen}
     return [
         f"Also retained: {disk.description}. To restore that disk, run: {get_program_name()} undo {disk.name}"
-        for disk in list_disks(records, volumes)
-        if disk.record in named and disk not in chosen and not disk.is_bound
+        for disk in disks
+        if disk.record.name in named and disk.name not in restored and not disk.is_bound
     ]
 
 

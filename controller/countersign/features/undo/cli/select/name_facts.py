@@ -14,7 +14,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
-from countersign.features.undo.cli.select.disks import is_name_of_disks
+from countersign.features.undo.cli.select.disks import Disk, is_name_of_disks, list_disks
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.kube.document import JsonObject
@@ -31,10 +31,12 @@ class NameFacts(NamedTuple):
     """The objects that now have the names of the deleted ones in `entries`."""
     records: Sequence[DeletionRecord]
     """All deletion records, the newest first."""
-    executed: Sequence[DeletionRecord]
-    """Of the records with these names, those whose deletions were really made."""
-    volumes: Mapping[str, JsonObject]
-    """The volumes of all records, if one of the names can mean a disk."""
+    related: Mapping[str, Sequence[DeletionRecord]]
+    """The records by their own names, and by those of their targets, namespaces and volumes."""
+    executed: frozenset[str]
+    """The names of the records in question whose deletions were really made."""
+    disks: Mapping[str, Sequence[Disk]]
+    """The retained disks by the names of their volumes, PVCs, namespaces and records."""
     approved: Mapping[str, HistoryEntry]
     """For the name of a change request that has no record, the deletion that it has allowed."""
 
@@ -55,10 +57,39 @@ def read_name_facts(
     for matching in entries.values():
         deleted.update(entry.place for entry in matching if entry.operation == DELETE)
     live = try_reading_live_objects(cluster, deleted).found
-    volumes: Mapping[str, JsonObject] = {}
-    if any(is_name_of_disks(records, wanted.qualify(name)) for name in wanted.names):
-        volumes = read_volumes_of(cluster, records)
-    return NameFacts(entries, cascades, history.undone, live, records, executed, volumes, approved)
+    related = _index_records(records)
+    disks = []
+    for name in map(wanted.qualify, wanted.names):
+        if is_name_of_disks(related.get(name, ()), name):
+            disks = list_disks(records, read_volumes_of(cluster, records))
+            break
+    return NameFacts(
+        entries=entries,
+        cascades=cascades,
+        undone=history.undone,
+        live=live,
+        records=records,
+        related=related,
+        executed=frozenset(record.name for record in executed),
+        disks=_index_disks(disks),
+        approved=approved,
+    )
+
+
+def _index_records(records: Sequence[DeletionRecord]) -> dict[str, list[DeletionRecord]]:
+    index: dict[str, list[DeletionRecord]] = {}
+    for record in records:
+        for name in {record.name, record.display_name, *record.namespaces, *record.volume_names}:
+            index.setdefault(name, []).append(record)
+    return index
+
+
+def _index_disks(disks: Sequence[Disk]) -> dict[str, list[Disk]]:
+    index: dict[str, list[Disk]] = {}
+    for disk in disks:
+        for name in {disk.name, disk.claim, disk.claim.partition("/")[0], disk.record.name}:
+            index.setdefault(name, []).append(disk)
+    return index
 
 
 def _match_names(

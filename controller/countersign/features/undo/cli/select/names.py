@@ -24,7 +24,6 @@ from countersign.features.undo.cli.select.disks import (
     explain_part_of_deletion,
     find_released_records,
     list_disk_choices,
-    list_disks,
 )
 from countersign.features.undo.cli.select.name_facts import NameFacts
 from countersign.features.undo.history.entry import UPDATE, HistoryEntry
@@ -95,19 +94,21 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
         if not (_is_one_record(facts, deletion) or _is_outdated(facts, name, deletion)):
             return _require_one_namespace(name, deletion)
     # 3.
-    released = find_released_records(facts.records, qualified)
+    records = facts.related.get(qualified, ())
+    released = find_released_records(records, qualified)
     if released and all(record.is_discarded for record in released):
         return UnusableName(explain_discarded(qualified))
-    disks = list_disks(facts.records, facts.volumes)
-    if choices := list_disk_choices(facts.records, facts.executed, disks, qualified):
+    disks = facts.disks.get(qualified, ())
+    if choices := list_disk_choices(records, facts.executed, disks, qualified):
         return _require_own_records(choices)
     # 4.
-    if executed := list_records_named(facts.executed, qualified):
+    named = list_records_named(records, qualified)
+    if executed := [record for record in named if record.name in facts.executed]:
         if executed[0].is_discarded:
             return UnusableName(explain_discarded(executed[0].target_description))
         return DeletionWithRecord(executed[0], executed[1:])
     # 5.
-    for unused in list_records_named(facts.records, qualified):
+    for unused in named:
         if unused.is_namespace:
             return UnusableName(
                 f"Nothing was deleted with the approval for {unused.target_description}, or it is restored. {advise_on_namespace(unused.display_name)}"
@@ -170,8 +171,9 @@ def _is_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
     last = deletion.causes[0]
     is_only_claims = all(cause.place.qualified_resource == CLAIMS for cause in deletion.causes)
     for record in facts.records:
-        is_disk = is_only_claims and record.kind is RecordKind.RELEASED
-        if record.target_uid == last.uid and (is_disk or record.includes(last)):
+        if record.target_uid != last.uid:
+            continue
+        if record.includes(last) or (is_only_claims and record.kind is RecordKind.RELEASED):
             return True
     return False
 

@@ -8,30 +8,19 @@ from countersign.features.undo.cli.read.history import (
     History,
     HistoryScope,
     build_scope,
+    build_scope_of_effects,
 )
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.history.entry import DELETE
 
 
-def read_matching_history(
-    reader: HistoryReader, wanted: HistoryFilter, records: Sequence[DeletionRecord] = ()
-) -> History:
-    """Returns a history that has every entry that the filter selects.
-
-    It has the namespaces of the named `records` too.
-    """
-    if wanted.namespace:
-        return reader.read(HistoryScope(frozenset({wanted.namespace}), wanted.since))
-    if not wanted.names:
-        return reader.read(HistoryScope(since=wanted.since))
-    namespaces: set[str] = set()
-    for name in wanted.names:
-        namespaces |= _guess_namespaces(reader, records, name)
-    history = reader.read(build_scope(namespaces))
-    if any(_may_be_kind_and_name(history, records, name) for name in wanted.names):
-        return reader.widen(history, EVERYTHING)
-    return history
+def read_history_for_changes(reader: HistoryReader, wanted: HistoryFilter) -> History:
+    """`changes` shows what only `recordDeletions: Always` has recorded if it is given a name."""
+    if wanted.names:
+        return read_history_of_names(reader, wanted)
+    return reader.read(_build_scope_of_filter(wanted)._replace(is_ordinary=True))
 
 
 def read_history_for_undo(
@@ -41,13 +30,40 @@ def read_history_for_undo(
 
     A plan also depends on what happened earlier, such as the deletion of a Secret that it needs.
     """
-    if wanted.namespace or wanted.names or not wanted.since:
-        return read_matching_history(reader, wanted._replace(since=None), records)
-    recent = read_matching_history(reader, wanted)
+    if wanted.names:
+        history = read_history_of_names(reader, wanted, records)
+        named = filter(wanted.matches_entry, history.list_entries(history.scope))
+        deleted = [entry.place for entry in named if entry.operation == DELETE]
+        effects = build_scope_of_effects(place.effective_namespace for place in deleted)
+        return reader.widen(history, effects)
+    scope = _build_scope_of_filter(wanted)
+    if wanted.namespace or not wanted.since:
+        return reader.read(scope._replace(since=None))
+    recent = reader.read(scope)
     recent.check_readable()
-    matching = filter(wanted.matches_entry, recent.list_entries(recent.scope))
+    matching = filter(wanted.matches_entry, recent.list_entries(scope))
     history = reader.read(build_scope(entry.place.effective_namespace for entry in matching))
     return history._replace(invalid=history.invalid | recent.invalid)
+
+
+def read_history_of_names(
+    reader: HistoryReader, wanted: HistoryFilter, records: Sequence[DeletionRecord] = ()
+) -> History:
+    """Returns a history with every entry that the names match, and the named records' namespaces."""
+    if wanted.namespace:
+        return reader.read(build_scope([wanted.namespace]))
+    namespaces: set[str] = set()
+    for name in wanted.names:
+        namespaces |= _guess_namespaces(reader, records, name)
+    history = reader.read(build_scope(namespaces))
+    if any(_may_be_kind_and_name(history, records, name) for name in wanted.names):
+        return reader.widen(history, EVERYTHING)
+    return history
+
+
+def _build_scope_of_filter(wanted: HistoryFilter) -> HistoryScope:
+    scope = build_scope([wanted.namespace]) if wanted.namespace else EVERYTHING
+    return scope._replace(since=wanted.since)
 
 
 def _guess_namespaces(
@@ -60,7 +76,10 @@ def _guess_namespaces(
     for record in records:
         if record.name == name:
             return {record.target.effective_namespace}
-    return reader.find_namespaces_of(name) or {name, CLUSTER_SCOPE}
+    namespaces = reader.find_namespaces_of(name)
+    if namespaces and not any(record.display_name == name for record in records):
+        return namespaces
+    return {*namespaces, name, CLUSTER_SCOPE}
 
 
 def _may_be_kind_and_name(history: History, records: Sequence[DeletionRecord], name: str) -> bool:
