@@ -3,7 +3,9 @@
 Run `python -m tests.compatibility.samples` once for each release.
 """
 
+import base64
 import json
+import os
 import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -14,13 +16,15 @@ from tests.controlplane import people, waiting
 from tests.controlplane.api import OURS, Json, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import pod
+from tests.controlplane.objects import manifest, pod
 from tests.e2e import _life, _versions
 from tests.e2e._recording import wait_until_recording
 
 PREFIX = "shop"
 PRUNED = f"{PREFIX}-pruned"
 BOUND = f"{PREFIX}-bound"
+FULL = f"{PREFIX}-full"
+HISTORY_MIB = 8
 
 
 def store_deletion_by_a_person(plugin: _versions.Plugin) -> None:
@@ -73,6 +77,42 @@ def store_work_of_a_shared_agent(cluster: Cluster) -> None:
     waiting.until(lambda: _versions.list_entries(cluster, namespace), "the exec was to be recorded")
 
 
+def store_request_for_pod_security(cluster: Cluster) -> None:
+    label = "pod-security.kubernetes.io/enforce"
+    namespace = cluster.namespace(name=f"{PREFIX}-restricted", labels={label: "restricted"})
+    change = {"metadata": {"labels": {label: "baseline"}}}
+    request = cluster.patch("kiro", path("namespaces", namespace), change).held()
+    cluster.wait_for(request, "Pending")
+
+
+def store_evictions(plugin: _versions.Plugin) -> None:
+    """Fills the pools of agents' deletions and of recorded deletions, until both evict a copy."""
+    cluster = plugin.cluster
+    cluster.namespace(name=FULL)
+    plugin.succeed("alice", f"protect {FULL} --required 1 --record-deletions Always --yes")
+    wait_until_recording(cluster, FULL)
+    for user in ("rogue", "alice"):
+        # Each pool is a quarter of the history, so it holds two of these.
+        for number in range(3):
+            name = f"{user}-{number}"
+            noise = base64.b64encode(os.urandom(900_000)).decode()
+            body = manifest("ConfigMap", name, binaryData={"noise": noise})
+            cluster.send(user, "POST", path("configmaps", namespace=FULL), body).passed()
+            cluster.delete(user, path("configmaps", name, namespace=FULL)).passed()
+    reach = path("configmaps", "reach", namespace=_versions.HISTORY)
+
+    def has_evicted_from_both() -> bool:
+        if not cluster.api.exists(reach):
+            return False
+        pools = json.loads(cluster.api.get(reach).get("data", {}).get("reach", "{}"))
+        return "namespaces" in pools and "always" in pools
+
+    waiting.until(has_evicted_from_both, "both pools were to evict a copy")
+    # The remaining copies are too large for a sample.
+    entries = path("configmaps", namespace=_versions.HISTORY)
+    cluster.api.request("DELETE", entries, params={"labelSelector": f"{OURS}/namespace={FULL}"})
+
+
 def list_history(cluster: Cluster) -> list[Json]:
     """Returns what `undo` reads: records, volumes, history entries and the changed objects."""
     found = [
@@ -104,11 +144,13 @@ def record_samples(scratch: Path) -> None:
     tree = unpack(LATEST, scratch / "release")
     shutil.copy(tree / "charts/countersign/values.yaml", target / "values/defaults.yaml")
     with _life.bare_cluster(scratch / "cluster") as cluster:
-        _versions.install(cluster, tree)
+        _versions.install(cluster, tree, history={"sizeMiB": HISTORY_MIB})
         plugin = _versions.Plugin(cluster, tree / "controller", scratch)
         _versions.store(plugin, PREFIX)
         store_deletion_by_a_person(plugin)
         store_work_of_a_shared_agent(cluster)
+        store_request_for_pod_security(cluster)
+        store_evictions(plugin)
         _write(target / "history.json", list_history(cluster))
         _write(target / "objects.json", _versions.list_custom_resources(cluster))
         (target / "decisions.log").write_text(_versions.read_whole_log(cluster))

@@ -13,7 +13,7 @@ from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import list_deletion_records
 from countersign.features.undo.cli.select.deletions import load_changes_of_record
-from countersign.features.undo.history.entry import LABEL_FINISHED
+from countersign.features.undo.history.entry import LABEL_FINISHED, parse_history_entry
 from countersign.features.undo.history.manifests import build_restore_manifest
 from tests.compatibility._stored import SAMPLED, STORED
 from tests.compatibility.results import ROOT, run_script
@@ -137,3 +137,20 @@ def test_deletion_by_a_person_that_a_release_recorded_is_restored_with_its_pvc(t
     ]
     assert pvc["spec"]["volumeName"] == "shop-pruned"
     assert pvc["metadata"]["annotations"]["serial"] == "1"
+
+
+@pytest.mark.parametrize("user", ["rogue", "alice@example.com"])
+def test_eviction_that_a_release_recorded_is_reported_only_for_its_namespace(user, tmp_path):
+    """An agent's deletions and those of `recordDeletions: Always` are evicted separately."""
+    undo = f"STORED=78ced0c6 countersign undo --by {user} --since 36500d --yes 2>&1"
+    full = run_script(f"{undo} -n shop-full", ROOT / "controller", tmp_path / "full")
+    assert (full["code"], f"evicted copies of what {user}" in full["output"]) == (1, True), full
+    other = run_script(f"{undo} -n shop-bound", ROOT / "controller", tmp_path / "other")
+    assert (other["code"], "evicted" in other["output"]) == (0, False), other
+
+
+def test_entries_that_a_release_marked_as_approved_are_read_as_approved():
+    documents = json.loads((STORED / "78ced0c6/history.json").read_text())
+    entries = filter(None, map(parse_history_entry, documents))
+    approved = {entry.place.name for entry in entries if entry.is_approved}
+    assert approved == {"shop-deleted", "shop-unwanted"}

@@ -74,15 +74,16 @@ class Plugin:
 # --- installing ---
 
 
-def install(cluster: Cluster, tree: Path) -> None:
+def install(cluster: Cluster, tree: Path, **other_values: object) -> None:
     """Installs the chart of an unpacked release on a bare cluster, and starts its processes."""
-    values = cluster.paths.state / "given.json"
-    values.write_text(json.dumps(_life.get_chart_values(cluster)))
-    arguments = (tree / "charts/countersign", "--create-namespace", "--values", values)
+    values = _life.get_chart_values(cluster) | other_values
+    file = cluster.paths.state / "given.json"
+    file.write_text(json.dumps(values))
+    arguments = (tree / "charts/countersign", "--create-namespace", "--values", file)
     done = _life.run_helm_on_release(cluster, "alice", "install", *arguments)
     assert done.returncode == 0, done.stderr
     _life.build_user_registrar(cluster).register()
-    _life.prepare_processes(cluster, _life.get_chart_values(cluster))
+    _life.prepare_processes(cluster, values)
     cluster.namespace(name="probe")
     cluster.api.create(path("configmaps", namespace="probe"), manifest("ConfigMap", "probe"))
     for process in chart.PROCESSES:

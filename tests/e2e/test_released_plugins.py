@@ -19,8 +19,8 @@ from tests.e2e._versions import Plugin
 from tests.support.authenticator import SoftwareAuthenticator
 
 pytestmark = pytest.mark.local_only(reason="changes the settings of a control plane of its own")
-EARLIER = ("588f86bd", "b34ebe07", "b96e007e", "b1e2c373", "2fe7840f")
-FIRST, SECOND, THIRD, FOURTH, FIFTH = EARLIER[:5]
+EARLIER = ("588f86bd", "b34ebe07", "b96e007e", "b1e2c373", "2fe7840f", "772cfd4c")
+FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 
 
 def since(release):
@@ -124,8 +124,10 @@ def dialect(release):
         return OLD_DIALECT
     if release in (FOURTH, FIFTH):
         return NEW_DIALECT
-    # 772cfd4c moved the function into another module.
+    # 772cfd4c moved the function into another module, and 78ced0c6 renamed another one.
     script = NEW_DIALECT.write_as_an_agent.replace("retained_records", "dialog")
+    if release != SIXTH:
+        script = script.replace("fetch_username", "read_username")
     return NEW_DIALECT._replace(write_as_an_agent=script)
 
 
