@@ -5,6 +5,7 @@ tests/e2e/test_kubectl_client.py has the errors of a real API server.
 
 import json
 import os
+import shutil
 import signal
 import socket
 import ssl
@@ -31,10 +32,18 @@ LOGIN = """#!/bin/sh
 cd "$(dirname "$0")"
 echo $$ >> logins
 [ ! -e refused ] || { echo 'Your session has expired.' >&2; exit 1; }
+[ ! -e refused-once ] || { rm refused-once; exit 1; }
 token=secret
 [ ! -e asks ] || { printf 'Code: ' >&2; read -r token; }
-printf '{"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": {"token": "%s"}}' "$token"
+[ ! -e expires ] || expiry=', "expirationTimestamp": "2000-01-01T00:00:00Z"'
+printf '{"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": {"token": "%s"%s}}' "$token" "$expiry"
 """
+WRAPPERS = {
+    "pipes its output": '"$REAL" "$@" | sed s/a/a/',
+    "retries": 'for _ in 1 2 3; do out=$("$REAL" "$@") && break; done; echo "$out"',
+    "prints no whole line": 'printf " "; "$REAL" "$@" | sed s/a/a/',
+    "prints a banner": 'echo "Using the test cluster" >&2; "$REAL" "$@" | sed s/a/a/',
+}
 COMMAND = """
 import sys
 from countersign.cli.kubectl import Kubectl, run_concurrently
@@ -61,6 +70,8 @@ class Handler(BaseHTTPRequestHandler):
         code, headers, body = 200, {}, json.dumps(request)
         if self.server.answers:
             code, headers, body = self.server.answers.pop(0)
+        elif self.server.redirect and not self.path.startswith("/moved"):
+            code, headers, body = self.server.redirect, {"Location": f"/moved{self.path}"}, ""
         if not code:
             self.server.is_ending.wait()
             return
@@ -102,6 +113,8 @@ class Server(ThreadingHTTPServer):
     def __init__(self, stack, tls=None):
         super().__init__(("127.0.0.1", 0), Handler)
         self.answers = []
+        self.redirect = 0
+        """The status code with which it redirects each request to /moved."""
         self.requests = []
         self.is_ending = threading.Event()
         if tls:
@@ -179,6 +192,13 @@ def list_proxies(kubeconfig):
     return {pid: words for pid, words in list_processes(kubeconfig).items() if "proxy" in words}
 
 
+def wrap_kubectl(script, folder, monkeypatch):
+    monkeypatch.setenv("REAL", shutil.which("kubectl"))
+    (folder / "kubectl").write_text(f"#!/bin/sh\n{script}\n")
+    (folder / "kubectl").chmod(0o755)
+    monkeypatch.setenv("PATH", str(folder), prepend=os.pathsep)
+
+
 def get(kubectl):
     return kubectl.send_raw_request("get", PATH)
 
@@ -229,6 +249,26 @@ def test_denial_that_quotes_other_errors_is_shown_as_it_is(connect, server):
 def test_rejected_credentials_name_the_remedy(connect, server):
     server.answers.append((401, {}, '{"message": "must authenticate"}'))
     assert "Log in again" in str(fail(connect()))
+
+
+@pytest.mark.parametrize("code", [302, 307])
+def test_read_follows_a_redirect(connect, server, code):
+    server.redirect = code
+    assert get(connect())["path"] == f"/moved{PATH}"
+
+
+def test_deletion_follows_a_redirect(connect, server):
+    server.redirect = 307
+    connect().send_raw_request("delete", f"{PATH}/a")
+    assert [request["path"] for request in server.requests].count(f"/moved{PATH}/a") == 1
+
+
+@pytest.mark.parametrize("code", [302, 303])
+def test_write_is_not_repeated_after_a_redirect_that_may_follow_its_success(connect, server, code):
+    server.redirect = code
+    with suppress(KubectlError):
+        connect().send_raw_request("create", PATH, {"a": 1})
+    assert [request["body"] for request in server.requests].count('{"a":1}') == 1
 
 
 def test_transient_errors_are_retried(connect, server):
@@ -320,6 +360,93 @@ def test_proxy_is_replaced_when_all_its_connections_have_timed_out(server):
         get(kubectl)
         server.answers += [(0, {}, "")] * 16
         assert len(run_concurrently(*[partial(get, kubectl)] * 20)) == 20
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("wrapper", WRAPPERS)
+def test_wrapper_that_buffers_its_output_gets_a_process_for_each_request(
+    wrapper, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("countersign.cli.kubectl_proxy._START_SECONDS", 1)
+    wrap_kubectl(WRAPPERS[wrapper], tmp_path, monkeypatch)
+    kubectl = Kubectl()
+    with kubectl.share_login():
+        assert get(kubectl)["path"] == PATH
+        waiting.until(lambda: not list_processes(tmp_path / "config"), "the proxy was to end")
+
+
+@pytest.mark.usefixtures("server")
+def test_prompt_of_a_wrapper_is_shown_once(tmp_path, monkeypatch):
+    ask = '[ -e session ] || { printf "Password: " >&2; read -r _; touch session; }'
+    wrap_kubectl(f'{ask}; exec "$REAL" "$@"', tmp_path, monkeypatch)
+    command = [sys.executable, "-c", COMMAND]
+    ran = run_in_terminal(command, [("Password: ", "42")], folder=tmp_path, env=os.environ)
+    assert (ran.code, ran.text.count("Password: ")) == (0, 1), ran.text
+
+
+@pytest.mark.usefixtures("server")
+def test_proxy_that_cannot_be_replaced_leaves_its_requests_to_processes(tmp_path, monkeypatch):
+    kubectl = Kubectl(retry_pauses=(0.1, 0.5, 1))
+    with kubectl.share_login():
+        get(kubectl)
+        wrap_kubectl('[ "$1" != proxy ] && exec "$REAL" "$@"', tmp_path, monkeypatch)
+        [pid] = list_proxies(tmp_path / "config")
+        os.kill(pid, signal.SIGKILL)
+        assert get(kubectl)["path"] == PATH
+
+
+def test_write_with_an_expired_token_is_sent_again(server):
+    kubectl = Kubectl()
+    with kubectl.share_login():
+        get(kubectl)
+        server.fail_with(401, "Unauthorized", "Unauthorized")
+        assert kubectl.send_raw_request("create", PATH, {"a": 1})["body"] == '{"a":1}'
+    assert len(server.requests) == 3
+
+
+def test_requests_go_on_after_one_failed_renewal_of_the_login(server, tmp_path):
+    (tmp_path / "expires").touch()
+    kubectl = Kubectl()
+    with kubectl.share_login():
+        get(kubectl)
+        (tmp_path / "refused-once").touch()
+        assert [get(kubectl)["path"] for _ in range(2)] == [PATH, PATH]
+    assert (len(server.requests), (tmp_path / "refused-once").exists()) == (3, False)
+    waiting.until(lambda: not list_processes(tmp_path / "config"), "the proxy was to end")
+
+
+@pytest.mark.usefixtures("server")
+def test_renewal_of_the_login_that_keeps_failing_is_tried_twice(tmp_path):
+    (tmp_path / "expires").touch()
+    kubectl = Kubectl()
+    with kubectl.share_login():
+        get(kubectl)
+        (tmp_path / "logins").unlink()
+        (tmp_path / "refused").touch()
+        assert {fail(kubectl).status.reason for _ in range(5)} == {"LoginFailed"}
+    assert len((tmp_path / "logins").read_text().split()) == 2
+
+
+def test_write_under_way_when_a_renewal_fails_is_reported_as_a_lost_connection(server, tmp_path):
+    """The API server may have stored it, so only a caller that asks for retries gets one."""
+    (tmp_path / "expires").touch()
+    kubectl = Kubectl()
+
+    def write():
+        with pytest.raises(KubectlError) as raised:
+            kubectl.send_raw_request("create", PATH, {"a": 1})
+        return raised.value.status.reason
+
+    def read():
+        waiting.until(lambda: not server.answers, "the write was to arrive")
+        (tmp_path / "refused-once").touch()
+        return get(kubectl)["path"]
+
+    with kubectl.share_login():
+        get(kubectl)
+        server.answers.append((0, {}, ""))
+        assert run_concurrently(write, read) == ["Unreachable", PATH]
+    assert len(server.requests) == 3
 
 
 @pytest.mark.usefixtures("server")

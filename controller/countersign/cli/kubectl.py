@@ -182,7 +182,7 @@ class Kubectl:
         """In this block, `send_raw_request` uses one kubectl process, and so one login.
 
         Never run somebody else's program in it. Where that process cannot start, as on Windows,
-        each request starts its own.
+        or cannot serve a request, the request starts its own.
         """
 
         def interrupt() -> None:
@@ -228,7 +228,9 @@ class Kubectl:
         body = _render_json(document) if document else ""
         if self._proxy:
             send = partial(self._send_through_proxy, _METHODS[verb], path, body)
-            return _parse_json_output(self._retry(send))
+            answer = self._retry(send)
+            if answer is not None:
+                return _parse_json_output(answer)
         if verb == "patch":  # It has no --raw.
             return self.run_json("patch", *_build_patch_arguments(path, body))
         arguments = [verb, f"--raw={self._raw_api_path_prefix}{path}"]
@@ -238,13 +240,19 @@ class Kubectl:
             arguments.append("--validate=false")
         return _parse_json_output(self._run_waiting_for_first_authentication(arguments, body)[0])
 
-    def _send_through_proxy(self, method: str, path: str, body: str) -> str:
+    def _send_through_proxy(self, method: str, path: str, body: str) -> str | None:
+        """Returns None if the request needs a process of its own."""
         with self._proxy_lock:
-            if self._proxy and self._proxy.is_broken and (successor := self._start_proxy()):
+            if self._proxy and self._proxy.is_broken:
+                successor = self._start_proxy()
                 self._proxy.close()
                 self._proxy = successor
-            proxy = cast("KubectlProxy", self._proxy)
+            proxy = self._proxy
+        if proxy is None:
+            return None
         answer = proxy.send(method, path, body.encode())
+        if answer is None:
+            return None
         if isinstance(answer, Status):
             raise _build_error(answer.describe(), answer)
         return answer.decode(errors="replace")

@@ -3,10 +3,13 @@
 The proxy adds the user's credentials to whatever reaches it. So nobody else may reach it, and it
 must not outlive this process:
 
-- Its socket is in a private folder, and only until all our connections are open. Then it is
-  removed, so that not even the user's other programs, such as an agent, can connect.
+- Its socket is in a private folder, and only until all our connections are open. From then on, not
+  even the user's other programs, such as an agent, can connect.
 - A watchdog waits for the end of a pipe that only this process has open. It then ends the proxy
   and any login program, also after `kill -9`.
+
+The proxy only saves time. What it cannot do is left to a plain kubectl, which shows a wrapper's
+prompts, logs in again and follows redirects. That gets only requests that have had no effect.
 
 The proxy stays in our process group, so that a login program can use the terminal. It ignores
 Ctrl-C, since a command may have writes to finish.
@@ -22,6 +25,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from http import HTTPStatus
 from queue import SimpleQueue
+from select import select
 from threading import Lock, Thread
 from typing import TYPE_CHECKING, Final, cast
 
@@ -44,6 +48,8 @@ end "$1"
 rm -rf "$2"
 """
 _READY: Final = b"Starting to serve on "
+# A wrapper around kubectl may buffer that line for ever, or wait for an answer to a prompt.
+_START_SECONDS: Final = 5
 _ENDED: Final = Status(reason=UNREACHABLE, message="The connection to kubectl has ended.")
 
 
@@ -108,6 +114,7 @@ class KubectlProxy:
         self._timeout = timeout
         self._login_lock = Lock()
         self._has_answered = False
+        self._has_lost_login = False
         self._stopped: Status | None = None
         try:
             self._start(kubectl, environment, connections)
@@ -138,7 +145,9 @@ class KubectlProxy:
                 start_new_session=True,
             )
             self._processes.append(watchdog)
-            if not cast("BufferedReader", proxy.stdout).readline().startswith(_READY):
+            stdout = cast("BufferedReader", proxy.stdout)
+            readable, _, _ = select([stdout], [], [], _START_SECONDS)
+            if not readable or not stdout.read1().startswith(_READY):
                 raise ProxyUnavailableError
             for _ in range(count):
                 connection = _Connection(path, self._timeout)
@@ -154,8 +163,11 @@ class KubectlProxy:
         """Whether another proxy must take over. A lost connection cannot be opened again."""
         return not self._stopped and (not self._open or self._processes[0].poll() is not None)
 
-    def send(self, method: str, path: str, body: bytes) -> bytes | Status:
-        """Returns the body of a successful response. Waits while all connections are in use."""
+    def send(self, method: str, path: str, body: bytes) -> bytes | Status | None:
+        """Returns the body of a successful response, or None to leave the request to plain kubectl.
+
+        Waits while all connections are in use.
+        """
         # The first request goes alone. If its login fails, each other one would prompt again.
         with self._login_lock:
             if not self._has_answered:
@@ -164,9 +176,13 @@ class KubectlProxy:
                 return answer
         return self._send_on_idle_connection(method, path, body)
 
-    def _send_on_idle_connection(self, method: str, path: str, body: bytes) -> bytes | Status:
+    def _send_on_idle_connection(
+        self, method: str, path: str, body: bytes
+    ) -> bytes | Status | None:
         connection = self._idle.get()
         try:
+            if self._has_lost_login:
+                return None
             return self._stopped or self._exchange(connection, method, path, body)
         finally:
             if not connection.sock:
@@ -177,7 +193,7 @@ class KubectlProxy:
 
     def _exchange(
         self, connection: _Connection, method: str, path: str, body: bytes
-    ) -> bytes | Status:
+    ) -> bytes | Status | None:
         try:
             answer = connection.exchange(method, path, body)
         except BaseException as error:
@@ -188,9 +204,24 @@ class KubectlProxy:
             if isinstance(error, OSError | http.client.HTTPException):
                 return self._stopped or _ENDED
             raise
-        if isinstance(answer, Status) and answer.reason == LOGIN_FAILED:
-            self.stop(answer)
+        if not isinstance(answer, Status):
+            return answer
+        if answer.reason == LOGIN_FAILED:
+            # Stop, or each request under way would prompt again. If this was a renewal, some may
+            # have reached the API server, so they fail as with any lost connection.
+            self._has_lost_login = self._has_answered
+            self.stop(_ENDED if self._has_lost_login else answer)
+        if self._is_left_to_kubectl(method, answer):
+            return None
         return answer
+
+    def _is_left_to_kubectl(self, method: str, failure: Status) -> bool:
+        if failure.reason == LOGIN_FAILED or failure.code == HTTPStatus.UNAUTHORIZED:
+            return self._has_answered  # The first request's login was a new one already.
+        if method == "GET":
+            return HTTPStatus.MULTIPLE_CHOICES <= failure.code < HTTPStatus.BAD_REQUEST
+        # Any other redirect may follow a write that has succeeded.
+        return failure.code in (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
 
     def stop(self, why: Status) -> None:
         """Makes all requests fail with this status, also those under way. Does not wait."""
