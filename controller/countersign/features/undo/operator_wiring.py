@@ -74,7 +74,9 @@ def add_undo_to_operator(
         context.clock,
         objects,
         copies,
-        ReleasedVolumeRecorder(context.live, objects, pruner.fetch_namespace_history_entries),
+        ReleasedVolumeRecorder(
+            context.live, objects, copies, pruner.fetch_namespace_history_entries
+        ),
         AdvanceRetentionReporter(context.statuses, context.metrics.set_released_volumes),
     )
     retention = RetentionReconciler(

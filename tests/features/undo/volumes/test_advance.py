@@ -12,6 +12,7 @@ from countersign.api.retained_volumes import _parse_retention_annotation
 from countersign.api.status import read_losses_from_status
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.kube.api import ApiError
+from countersign.kube.times import render_time
 from tests.features.undo.volumes._retaining import (
     CLAIMS,
     DAY,
@@ -409,10 +410,11 @@ def test_discarding_an_approved_deletion_frees_only_released_volumes(
 
 
 def record_deletion(world, uid, username):
+    """The deletions of anybody but the agent are recorded as by `recordDeletions: Always`."""
     place = ObjectLocation("", "v1", CLAIMS, "payments", "ledger")
-    entry = HistoryEntry(
-        "change-1", world.now, world.now + 7 * DAY, DELETE, place, uid, username=username
-    )
+    name = f"change-{len(world.objects)}"
+    entry = HistoryEntry(name, world.now, world.now + 7 * DAY, DELETE, place, uid)
+    entry = entry._replace(username=username, always=username != KIRO_USER.username)
     path = build_api_path("configmaps", entry.name, namespace="countersign-history")
     world.put(path, {"metadata": {**entry.metadata(), "namespace": "countersign-history"}})
 
@@ -449,6 +451,77 @@ def test_own_work_keeps_its_shorter_period_only_if_its_creator_deletes_it(
     settle(operator)
     assert list_record_kinds(story.world) == [record]
     assert_freed_after(operator, volume, period)
+
+
+def retain_own_work_always(story, operator):
+    """Returns the volume, and the UIDs of the objects whose deletion deletes its PVC."""
+    owners = [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "uid-db"}]
+    volume = create_bound_pvc(story.world, ownerReferences=owners, **OWN_WORK)
+    retain_always(story, ownWork="24h")
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    settle(operator)
+    uids = {
+        "pvc": story.world.get(CLAIMS, "ledger", namespace="payments")["metadata"]["uid"],
+        "namespace": story.world.get("namespaces", "payments")["metadata"]["uid"],
+        "owner": "uid-db",
+    }
+    return volume, uids
+
+
+def mark_as_deleted(world, plural, name, namespace=""):
+    def write(document):
+        document["metadata"]["deletionTimestamp"] = render_time(world.now)
+
+    world.update(plural, name, write, namespace=namespace)
+
+
+@pytest.mark.parametrize("target", ["pvc", "namespace", "owner"])
+@pytest.mark.parametrize(
+    ("pause", "is_recorded"),
+    [(timedelta(), True), (HOUR, True), (timedelta(seconds=3), False)],
+    ids=["at once", "later", "unrecorded"],
+)
+def test_denied_deletion_by_the_creator_does_not_shorten_the_retention(
+    story, operator, target, pause, is_recorded
+):
+    volume, uids = retain_own_work_always(story, operator)
+    record_deletion(story.world, uids[target], KIRO_USER.username)
+    settle(operator, after=pause)
+    if is_recorded:
+        record_deletion(story.world, uids["pvc"], "alice@example.com")
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert list_record_kinds(story.world) == ["released"]
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
+@pytest.mark.parametrize("target", ["pvc", "namespace", "owner"])
+def test_own_work_keeps_its_shorter_period_if_a_pod_delays_the_deletion(story, operator, target):
+    volume, uids = retain_own_work_always(story, operator)
+    record_deletion(story.world, uids[target], KIRO_USER.username)
+    if target == "namespace":
+        mark_as_deleted(story.world, "namespaces", "payments")
+        settle(operator, after=MINUTE)
+    if target != "pvc":
+        record_deletion(story.world, uids["pvc"], "system:kube-controller-manager")
+    mark_as_deleted(story.world, CLAIMS, "ledger", "payments")
+    settle(operator, after=HOUR)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert list_record_kinds(story.world) == ["own"]
+
+
+def test_creator_does_not_shorten_the_retention_of_a_pvc_that_was_already_being_deleted(
+    story, operator
+):
+    volume, uids = retain_own_work_always(story, operator)
+    mark_as_deleted(story.world, CLAIMS, "ledger", "payments")
+    settle(operator, after=HOUR)
+    record_deletion(story.world, uids["namespace"], KIRO_USER.username)
+    mark_as_deleted(story.world, "namespaces", "payments")
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert list_record_kinds(story.world) == ["released"]
 
 
 @pytest.mark.parametrize(

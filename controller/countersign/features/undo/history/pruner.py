@@ -122,7 +122,7 @@ class HistoryPruneReconciler:
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
         entries = map(parse_history_entry, get_list(found, "items"))
-        return [entry for entry in entries if entry and not entry.always]
+        return [entry for entry in entries if entry]
 
     def get_deletion_time(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""

@@ -6,13 +6,15 @@ copy of a deleted object stays in the cache for a while, so that its last state 
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from datetime import datetime
 from functools import partial
 from typing import Final
 
 from countersign.cache.views import Watches
 from countersign.features.undo.volumes.copies import Copy, copy_claim, copy_namespace
 from countersign.kube.api import Clock
-from countersign.kube.document import JsonObject, get_namespaced_name, get_uid
+from countersign.kube.document import JsonObject, get_namespaced_name, get_string, get_uid
+from countersign.kube.times import parse_optional_time
 
 _NAMESPACES_PATH: Final = "/api/v1/namespaces"
 _PVCS_PATH: Final = "/api/v1/persistentvolumeclaims"
@@ -30,6 +32,7 @@ class CopyCache:
         self._wake = wake
         self._existing: dict[str, Copy] = {}  # by NAMESPACE/NAME, or /NAME
         self._deleted: dict[tuple[str, str], Copy] = {}  # by that and the UID, the oldest first
+        self._deletion_times: dict[str, datetime] = {}  # by the UID
         self._updates: Counter[str] = Counter()
         self._period_began = clock.monotonic()
         watches.add_listener(_NAMESPACES_PATH, partial(self._handle_event, copy_namespace))
@@ -54,6 +57,10 @@ class CopyCache:
         """The same, even if the object was recently deleted."""
         return self.get_existing(namespaced_name, uid) or self._deleted.get((namespaced_name, uid))
 
+    def get_deletion_time(self, uid: str) -> datetime | None:
+        """The `deletionTimestamp` of a PVC or a namespace, even if it is gone by now."""
+        return self._deletion_times.get(uid)
+
     def may_update(self, uid: str, changed: Iterable[Copy] = ()) -> bool:
         """Whether the volume or record with this UID may be written for changed copies now."""
         if self._clock.monotonic() - self._period_began > _PERIOD_SECONDS:
@@ -77,6 +84,8 @@ class CopyCache:
             self._wake()
         if uid:
             self._existing[key] = make_copy(document)
+        if marked := parse_optional_time(get_string(document, "metadata", "deletionTimestamp")):
+            self._deletion_times[uid] = marked
         if event == "DELETED":
             self._mark_deleted(key)
             self._wake()
@@ -86,4 +95,5 @@ class CopyCache:
         if copy:
             self._deleted[key, copy.uid] = copy
         if len(self._deleted) > _MAX_DELETED:
-            del self._deleted[next(iter(self._deleted))]
+            oldest = self._deleted.pop(next(iter(self._deleted)))
+            self._deletion_times.pop(oldest.uid, None)

@@ -144,7 +144,7 @@ class LossReportReconciler:
 
     async def _report_unrecorded_objects(self, record: DeletionRecord, snapshot: Snapshot) -> None:
         signed = record.scope
-        found = await self._entries(record.target.name)
+        found = [entry for entry in await self._entries(record.target.name) if not entry.always]
         entries = [each for each in found if signed and signed.involves_deleted_object(each)]
         whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
         inventory = await self._objects.fetch_inventory(record)

@@ -8,6 +8,7 @@ it as own work. In the second case, the record of that own work takes the volume
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import timedelta
 from typing import Final
 
 from countersign.api.advance_retention import AdvanceRetention
@@ -18,12 +19,15 @@ from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.volumes.copies import Copy, select_content
+from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid, parse_json
 from countersign.kube.errors import CountersignError
 
 _TIMEOUT_SECONDS: Final = 10.0
+# The most that may lie between a request and its effect. Kubernetes stores only whole seconds.
+_MAX_DELETION_DELAY: Final = timedelta(seconds=2)
 _FIELDS_SHARED_WITH_PVC: Final = ("accessModes", "volumeAttributesClassName", "volumeMode")
 
 
@@ -37,10 +41,12 @@ class ReleasedVolumeRecorder:
         self,
         live: LiveReader,
         store: RetentionStore,
+        copies: CopyCache,
         fetch_entries: Callable[[str], Awaitable[Sequence[HistoryEntry]]],
     ) -> None:
         self._live = live
         self._store = store
+        self._copies = copies
         self._fetch_entries = fetch_entries
 
     async def note_release(
@@ -51,7 +57,7 @@ class ReleasedVolumeRecorder:
             claim = await self._live.read_target(volume.pvc_as_target, timeout=_TIMEOUT_SECONDS)
             if get_uid(claim) == volume.claim_uid:
                 return  # A volume that a new PVC has just bound may still have the phase Released.
-        own_work = await self._find_deletion_by_creator(retention, records)
+        own_work = await self._find_deletion_by_creator(volume, retention, records)
         if own_work is None:
             await self._store.retain_in_advance(volume, retention)
             return
@@ -67,31 +73,44 @@ class ReleasedVolumeRecorder:
         await self._store.patch_volume(volume, {}, annotation)
 
     async def _find_deletion_by_creator(
-        self, retention: AdvanceRetention, records: Sequence[DeletionRecord]
+        self, volume: Volume, retention: AdvanceRetention, records: Sequence[DeletionRecord]
     ) -> DeletionRecord | None:
         """Returns the record of own work if the history shows that the creator deleted the PVC.
 
-        Deleting the PVC's namespace or its owner also counts. In case of doubt it returns None, so
-        that the volume is retained for longer.
+        Deleting the PVC's namespace or its owner also counts. The history also has requests that
+        another webhook denied, and may lack a person's. So a request counts only if Kubernetes
+        began the deletion at that time. In case of doubt it returns None, so that the volume is
+        retained for longer.
         """
         if len(records) != 1 or records[0].kind is not RecordKind.OWN_WORK:
             return None
         record = records[0]
         if record.target_uid != retention.uid:
             return None
+        times = (
+            self._copies.get_deletion_time(retention.uid),
+            self._copies.get_deletion_time(retention.namespace_uid),
+            volume.phase_since,  # the only one left if the operator was down
+        )
+        began = min(filter(None, times), default=None)
+        if began is None:
+            return None
         try:
             entries = await self._fetch_entries(retention.namespace)
         except CountersignError:
             return None
         causes = {retention.uid, retention.namespace_uid, *record.owners}
-        for entry in entries:
-            if (
-                entry.operation == DELETE
-                and entry.username == record.requester
-                and entry.uid in causes
-            ):
-                return record
-        return None
+        deleters = {
+            entry.username
+            for entry in entries
+            if entry.operation == DELETE
+            and entry.uid in causes
+            and entry.author  # The built-in controllers only finish what somebody has begun.
+            and abs(began - entry.at) <= _MAX_DELETION_DELAY
+        }
+        if deleters != {record.requester}:
+            return None
+        return record
 
     def needs_record(self, retention: AdvanceRetention, records: Sequence[DeletionRecord]) -> bool:
         """Whether none of the records that list the volume describes the deletion of this PVC."""
