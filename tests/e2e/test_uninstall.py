@@ -121,11 +121,6 @@ def delete_namespace_after_uninstalling(own):
     deleted = own.kubectl("alice", "delete", "namespace", NAMESPACE)
     _life.stop_processes(own)
     assert deleted.returncode == 0, deleted.stderr
-    for agent in own.api.list(path("agentidentities")):
-        assert (
-            own.condition(path("agentidentities", agent["metadata"]["name"]), "InForce")["status"]
-            == "Unknown"
-        )
     _life.wait_until_uninstalled(own)
 
 
@@ -357,6 +352,30 @@ def test_uninstall_leaves_only_countersigns_stored_records_and_the_agent_roles(
     wait_until_unprotected(own)
     assert list_names(own, "changerequests") == requests
     assert "bob" in list_names(own, "reviewers")
+
+
+@OWN_CLUSTER
+@pytest.mark.usefixtures("before")
+@pytest.mark.nightly(reason="one more installation")
+def test_operator_reports_the_uninstallation_when_its_role_binding_is_deleted(own):
+    """Helm would take the operator's other permissions a tenth of a second later, which a busy
+    machine can miss. So this test takes Helm's first step alone.
+    """
+    _life.install(own)
+    urls = [DEFAULT, path("agentidentities", "kiro"), path("agentidentities", "rogue")]
+
+    def wait_for_conditions(status):
+        waiting.until(
+            lambda: all(own.condition(url, "InForce")["status"] == status for url in urls),
+            f"InForce was to be {status}",
+        )
+
+    try:
+        wait_for_conditions("True")
+        own.api.delete(path("rolebindings", "countersign-operator", namespace=NAMESPACE))
+        wait_for_conditions("Unknown")
+    finally:
+        _life.uninstall(own)
 
 
 @OWN_CLUSTER

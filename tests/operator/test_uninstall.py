@@ -50,3 +50,14 @@ async def test_uninstall_sets_the_enforcement_status_conditions_to_unknown(faili
     farewell.handle_role_binding_event("DELETED", BINDING)
     await running
     assert get_in_force_statuses(story) == ({"Unknown", "True"} if failing else {"Unknown"})
+
+
+async def test_reconciler_that_still_runs_does_not_report_protection_again():
+    """The reconcilers stop only when the last of the handler's writes is answered."""
+    story = WebhookScenario()
+    operator = OperatorHarness(story.world)
+    handler = UninstallHandler(operator.statuses, operator.memory, namespace="countersign")
+    handler.handle_role_binding_event("DELETED", BINDING)
+    await handler.run()
+    await operator.protection.reconcile(story.world.snapshot())
+    assert get_in_force_statuses(story) == {"Unknown"}

@@ -1,7 +1,8 @@
 """Writes the status of our custom resources, and caches the status last seen in watch events."""
 
+import asyncio
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from countersign.api.names import API_ROOT
@@ -32,6 +33,7 @@ class StatusWriter:
         # The UIDs of objects whose last write got no answer. It may be stored, so the next report
         # is written even if it equals the cache.
         self._unconfirmed: set[str] = set()
+        self._is_closed = False
 
     def handle_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
         """Updates the cache from a watch event on one of our custom resources."""
@@ -59,6 +61,16 @@ class StatusWriter:
         Conditions that the report does not mention are preserved, because several reconcilers
         report on one object.
         """
+        if self._is_closed:
+            return False
+        return await self._write(status_update)
+
+    async def close(self, last_reports: Iterable[StatusReport]) -> None:
+        """Writes these reports concurrently, and skips all later ones. Errors are ignored."""
+        self._is_closed = True
+        await asyncio.gather(*map(self._write, last_reports), return_exceptions=True)
+
+    async def _write(self, status_update: StatusReport) -> bool:
         meta = status_update.meta
         old = self.get_cached_status(status_update.plural, meta.name, meta.uid)
         new = truncate_status(

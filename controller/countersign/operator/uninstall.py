@@ -57,6 +57,5 @@ class UninstallHandler:
                 for each in snapshot.identities.values()
             ),
         ]
-        await asyncio.gather(
-            *(self._statuses.write_status(each) for each in reports), return_exceptions=True
-        )
+        # The reconcilers still run, and would report True again.
+        await self._statuses.close(reports)
