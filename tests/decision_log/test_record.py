@@ -291,9 +291,17 @@ def test_rotated_log_may_start_mid_chain_but_may_not_have_gaps():
     assert find_faults([*lines[2:3], *lines[4:]]) == [f"Record 3 of {P1} is missing."]
 
 
-def test_duplicate_records_are_counted_but_pass_verification():
+def test_repeated_records_are_counted_once_and_pass_verification():
     result = verify_log([*build_log(5), *build_log(5)[2:4]])
-    assert (result.faults, result.records, result.repeated) == ({}, 8, 2)
+    assert (result.faults, result.records, result.repeated) == ({}, 6, 2)
+
+
+def test_repeated_record_with_a_fault_is_reported_and_counted_once():
+    lines = build_log(5)
+    changed = lines[2].replace('{"', '{"added":1,"', 1)
+    forged, _ = ChainHead(*P1.split("/"), seq=3).append({"user": "mallory"})
+    result = verify_log([*lines, changed, forged, changed, forged])
+    assert (list(result.faults), result.records, result.repeated) == ([7, 8], 8, 2)
 
 
 def test_each_replica_and_each_restart_has_its_own_hash_chain():

@@ -49,8 +49,8 @@ _STDERR_PREFIX: Final = re.compile(r",\d{3} (?:DEBUG|INFO|WARNING|ERROR|CRITICAL
 Such lines may contain untrusted text, so they are never treated as records.
 """
 
-_CSV_CELL: Final = re.compile(r'\{""(?:[^"]|"")*')
-"""A cell of a CSV file, which doubles quotes."""
+_CSV_CELL: Final = re.compile(r'\{""(?>[^"]++|"")*+')
+"""A cell of a CSV file, which doubles quotes. A plain `*` needs memory for each character."""
 
 _HASH_FIELD: Final = ',"hash":"'
 _HASH_SUFFIX_LENGTH: Final = len(_HASH_FIELD) + 64 + len('"}')

@@ -3,12 +3,14 @@
 `verify_log` in verification.py checks whether a log is complete.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
 from countersign.api.outcomes import COUNTED
 from countersign.decision_log.collector_formats import extract_records, parse_timestamp
+from countersign.decision_log.verification import compute_record_digest
 from countersign.kube.document import (
     JsonObject,
     get_list,
@@ -68,6 +70,24 @@ def read_records(
             yield found.members
     if unread and on_unreadable:
         on_unreadable(unread)
+
+
+def skip_repeated_records(records: Iterable[JsonObject]) -> Iterator[JsonObject]:
+    """Yields each record once. Log collectors resend some after a failure."""
+    # Digests with the same first two bytes share a bytearray, in which each takes 16 bytes. In a
+    # set, each would take about 100.
+    seen: defaultdict[bytes, bytearray] = defaultdict(bytearray)
+    for record in records:
+        try:
+            digest = bytes.fromhex(compute_record_digest(record))
+        except RecursionError:  # Somebody has changed this record, so it must not be hidden.
+            yield record
+            continue
+        bucket = seen[digest[:2]]
+        fingerprint = digest[-16:]
+        if fingerprint not in bucket:
+            bucket.extend(fingerprint)
+            yield record
 
 
 def format_record(record: JsonObject) -> str:

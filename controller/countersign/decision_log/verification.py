@@ -1,13 +1,14 @@
 """Verifies the hash chains of a decision log, which record.py writes."""
 
 import hashlib
+import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from countersign.decision_log.collector_formats import ExtractedRecord, extract_records
-from countersign.kube.document import ExactNumber, Json, render_canonical_json
+from countersign.kube.document import ExactNumber, Json, JsonObject, render_canonical_json
 
 _CHAIN_FIELDS_PATTERN: Final = re.compile(
     r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*"replica":"(?P<replica>[^"\\]+)".*"seq":(?P<seq>\d+),'
@@ -68,13 +69,28 @@ class HashChain:
 class LogVerification:
     faults: dict[int, str] = field(default_factory=dict)
     """Error messages, by the position of the record in the log (1, 2, …)."""
-    records: int = 0
+    position: int = 0
+    """How many records were read, including identical copies."""
     repeated: int = 0
-    """The number of duplicate records. Log collectors resend some after a failure."""
+    """The number of identical copies. Log collectors resend some records after a failure."""
     added: set[str] = field(default_factory=set)
     """Fields that log collectors have added to records. No hash covers them."""
     chains: dict[str, HashChain] = field(default_factory=dict)
     """The hash chains, keyed by REPLICA/PROCESS."""
+    rejected: set[str] = field(default_factory=set)
+    """Identifies the changed and forged records, so that their copies are recognized too."""
+
+    @property
+    def records(self) -> int:
+        return self.position - self.repeated
+
+    def reject_record(self, digest: str, fault: str) -> str:
+        """Returns the fault, or "" for a copy of a record that was already rejected."""
+        if digest in self.rejected:
+            self.repeated += 1
+            return ""
+        self.rejected.add(digest)
+        return fault
 
 
 def verify_log(log_entries: Iterable[str]) -> LogVerification:
@@ -89,7 +105,7 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
 
     def add_error(message: str) -> None:
         if message:
-            result.faults[result.records] = message
+            result.faults[result.position] = message
 
     def verify_unmodified_line(line: str) -> bool:
         """Whether an unchanged line has the right hash.
@@ -100,13 +116,13 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
         link = _CHAIN_FIELDS_PATTERN.search(body)
         if not link or stated != _compute_sha256(body + "}") + '"}':
             return False
-        result.records += 1
+        result.position += 1
         process = f"{link['replica']}/{link['process']}"
         add_error(_check_chain_link(result, process, int(link["seq"]), link["prev"], stated[:-2]))
         return True
 
     for found in extract_records(log_entries, verify_unmodified_line):
-        result.records += 1
+        result.position += 1
         result.added.update(found.added)
         add_error(_check_record(found, result, changed))
     for name, chain in result.chains.items():
@@ -135,7 +151,10 @@ def _check_record(record: ExtractedRecord, verification: LogVerification, change
     if has_valid_hash(members):
         return _check_chain_link(verification, process, members["seq"], members["prev"], stated)
     changed.add(stated)
-    return f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states."
+    return verification.reject_record(
+        compute_record_digest(members),
+        f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states.",
+    )
 
 
 def _check_chain_link(
@@ -145,10 +164,13 @@ def _check_chain_link(
     chain = verification.chains.setdefault(process, HashChain())
     if known := chain.get_hash(seq):
         if known != stated_hash:
-            return f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged."
+            return verification.reject_record(
+                stated_hash,
+                f"Record {seq} of {process} is in the log twice, with different content: one of the two was forged.",
+            )
         verification.repeated += 1
         return ""
-    if not chain.add_record(seq, previous_hash, stated_hash, verification.records):
+    if not chain.add_record(seq, previous_hash, stated_hash, verification.position):
         return f"Record {seq} of {process} breaks the hash chain with the record before or after it: one of them was changed or replaced."
     return ""
 
@@ -181,6 +203,14 @@ def has_valid_hash(record_fields: Json) -> bool:
         _compute_sha256(render_canonical_json(body)),
         _compute_sha256(render_canonical_json(_normalize_numbers(body))),
     )
+
+
+def compute_record_digest(record_fields: JsonObject) -> str:
+    """Equal for all copies of a record, however a log collector has formatted them.
+
+    The record's own `hash` would not do, because a changed record may still state it.
+    """
+    return _compute_sha256(json.dumps(_normalize_numbers(record_fields), sort_keys=True))
 
 
 def _compute_sha256(text: str) -> str:

@@ -39,15 +39,14 @@ def test_verify_accepts_a_rotated_log_and_says_where_it_begins(tmp_path, capsys)
         )
 
 
-def test_verify_counts_duplicate_records(tmp_path, capsys):
+def test_verify_counts_a_repeated_record_once(tmp_path, capsys):
     assert (
         verify_command([write_log_file(tmp_path, [*build_log_lines(), *build_log_lines()[:2]])])
         == 0
     )
-    assert (
-        "\n2 records occur more than once. The copies are identical, so this is harmless.\n"
-        in capsys.readouterr().out
-    )
+    out = capsys.readouterr().out
+    assert out.startswith("4 records of 1 process verified")
+    assert "\nNot counted: 2 repeated records. The copies are identical" in out
 
 
 @pytest.mark.parametrize(("is_terminal", "words"), [(True, ["100 % read", "\x1b[K"]), (False, [])])
@@ -152,13 +151,20 @@ class TestShow:
             "2026-11-22 21:00:00  Deny    Kubelet      kiro (sponsored by alice): get /logs",
         ]
 
+    def test_show_prints_a_record_that_is_too_deeply_nested_to_compare(self, tmp_path, capsys):
+        nested = build_decision_line(added=json.loads('{"a":' * 600 + "1" + "}" * 600))
+        file = write_log_file(tmp_path, [build_decision_line(), nested])
+        assert len(self.run_show(capsys, file)) == 2
+
     @pytest.mark.parametrize("end", [",", " ,\r", "]", "],"])
     def test_show_accepts_a_line_copied_from_a_json_list(self, tmp_path, capsys, end):
         assert (
             len(
                 self.run_show(
                     capsys,
-                    write_log_file(tmp_path, [build_decision_line() + end, build_decision_line()]),
+                    write_log_file(
+                        tmp_path, [build_decision_line(seq=1) + end, build_decision_line()]
+                    ),
                 )
             )
             == 2

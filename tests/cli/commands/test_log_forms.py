@@ -8,6 +8,7 @@ import gzip
 import io
 import json
 import lzma
+import tracemalloc
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -277,6 +278,40 @@ def test_each_command_reads_each_log_format(form, tmp_path, capsys):
     assert sorted(
         (row["requester"], row["held"]) for row in json.loads(capsys.readouterr().out)
     ) == [("kiro", 1), ("kiro", 5)]
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_show_prints_a_repeated_record_once_but_hides_no_changed_one(form, tmp_path, capsys):
+    lines = build_log_lines()
+    changed = lines[2].replace('"Refuse"', '"Allow"')
+    file = tmp_path / "log"
+    file.write_bytes(FORMS[form]([changed, *lines, *lines[1:4], changed, lines[1]]))
+    assert log_command(["show", str(file)]) == 0
+    shown = capsys.readouterr().out
+    assert (shown.count("\n"), shown.count("Refuse"), shown.count("Allow")) == (8, 6, 1)
+
+
+def test_copies_from_different_collectors_are_one_record(tmp_path, capsys):
+    """These collectors add fields, and write numbers differently."""
+    forms = ("Fluent Bit, merged", "Google Cloud, lines", "Google Cloud, text")
+    file = tmp_path / "log"
+    file.write_bytes(b"".join(FORMS[form](build_log_lines()) for form in forms))
+    assert log_command(["show", str(file), "-o", "json"]) == 0
+    assert capsys.readouterr().out.count("\n") == 7
+    assert log_command(["verify", str(file)]) == 0
+    assert capsys.readouterr().out.startswith("7 records of 1 process verified")
+
+
+@pytest.mark.parametrize("text", ["a", 'a"'], ids=["plain", "with quotes"])
+def test_long_csv_cell_needs_little_memory(text, tmp_path, capsys):
+    file = tmp_path / "log"
+    file.write_bytes(format_as_csv([*build_log_lines(), json.dumps({"note": text * 1_000_000})]))
+    tracemalloc.start()
+    status = log_command(["show", str(file)])
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert (status, capsys.readouterr().out.count("\n")) == (0, 7)
+    assert peak < 10 * file.stat().st_size
 
 
 @pytest.mark.parametrize("number", [1, 3, 6])

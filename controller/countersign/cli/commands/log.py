@@ -26,7 +26,12 @@ from countersign.cli.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.decision_log.filters import RecordFilter
-from countersign.decision_log.reader import EARLIEST_TIME, format_record, read_records
+from countersign.decision_log.reader import (
+    EARLIEST_TIME,
+    format_record,
+    read_records,
+    skip_repeated_records,
+)
 from countersign.decision_log.stored.verification import verify_stored_log
 from countersign.decision_log.verification import HashChain, LogVerification, verify_log
 from countersign.decision_log.witness_formats import extract_witnesses
@@ -98,7 +103,7 @@ class _RecordPrinter:
     def print_records(self, log_lines: Iterable[str]) -> None:
         terminal = Terminal()
         records = read_records(log_lines, self._since, on_unreadable=warn_of_unreadable_lines)
-        for record in filter(self._filter.matches, records):
+        for record in skip_repeated_records(filter(self._filter.matches, records)):
             terminal.print_line(sanitize_line(self._render(record)))
             self.has_printed = True
             self.has_printed_attempt |= "attempted" in record
@@ -387,7 +392,7 @@ def _print_log_verification_result(
         terminal.print_line(f"  {name} ends with record {chain.last_seq}{older}.")
     if result.repeated:
         terminal.print_line(
-            f"{_pluralize(result.repeated, 'record')} occur more than once. The copies are identical, so this is harmless."
+            f"Not counted: {_pluralize(result.repeated, 'repeated record')}. The copies are identical, so this is harmless."
         )
     if result.added:
         terminal.print_line(
