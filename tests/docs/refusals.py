@@ -59,7 +59,7 @@ POD_SECURITY = Target("", "v1", "namespaces/relabel", "payments", "payments")
 LEDGER = Target("apps", "v1", "statefulsets", "ledger", "payments")
 BY_PERSON = replace(CASE, who=Human("dave", ""))
 PENDING = evaluate_change_request(REQUEST, build_snapshot(REQUEST, build_person("bob")), NOW)
-NO_REVIEWERS = replace(PENDING, tally=replace(PENDING.tally, eligible=()))
+NO_REVIEWERS = replace(PENDING, tally=replace(PENDING.tally, eligible=(), remaining_reviewers=()))
 CONFIRMABLE = replace(PENDING, tally=replace(PENDING.tally, confirmer="dave"))
 ANSWERS = {
     denial.deny_pending_approval: (

@@ -7,7 +7,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from countersign.api.types import ChangeRequest, Meta, Target
+from countersign.api.types import ChangeRequest, Meta, ProtectedEnvironment, Target
 from countersign.api.v1alpha1 import parse_approval, parse_reviewer, render_change_request
 from countersign.cli.kubectl import KubectlError
 from countersign.decision.new_approval import validate_new_approval
@@ -26,6 +26,7 @@ from tests.support.objects import (
     MINUTE,
     NOW,
     build_change_request,
+    build_environment,
     build_snapshot,
     get_software_key,
 )
@@ -61,6 +62,7 @@ class FakeReviewKubectl(FakeKubectl):
         super().__init__(username=username)
         self.requests = {request.meta.name: request for request in requests}
         self.approvals: list[Any] = []
+        self.environments: list[ProtectedEnvironment] = []
         self.operator_works = True
         self.one_by_one = Lock()
         for name in ("alice", "bob", "carol"):
@@ -72,6 +74,17 @@ class FakeReviewKubectl(FakeKubectl):
     def mark_all_harmless(self) -> "FakeReviewKubectl":
         for name in self.requests:
             self.set_status(name, **build_reviewed_status())
+        return self
+
+    def add_teams(self, **members: str) -> "FakeReviewKubectl":
+        """Adds `default`, and for each team its only member and an environment with its name."""
+        self.environments = [build_environment()]
+        for team, member in members.items():
+            reviewer = build_reviewer_document(member)
+            reviewer["spec"]["teams"] = [team]
+            self.put(reviewer)
+            self.environments.append(build_environment(team, teams=(team,)))
+        self.write_status()
         return self
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
@@ -104,7 +117,7 @@ class FakeReviewKubectl(FakeKubectl):
             for (kind, _, _), document in self.objects.items()
             if kind == "reviewers"
         ]
-        return build_snapshot(*self.requests.values(), *self.approvals, *people)
+        return build_snapshot(*self.requests.values(), *self.approvals, *people, *self.environments)
 
     def write_status(self) -> None:
         if not self.operator_works:

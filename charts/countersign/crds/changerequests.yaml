@@ -507,6 +507,53 @@ spec:
                 maxItems: 1024
                 type: array
                 x-kubernetes-list-type: atomic
+              remainingReviewers:
+                description: The eligible Reviewers whose approval would help to reach the quorum.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                maxItems: 1024
+                type: array
+                x-kubernetes-list-type: atomic
+              shortfalls:
+                description: The environments that still lack approvals. One approval can count for several.
+                items:
+                  description: The approvals that one environment still lacks.
+                  properties:
+                    environment:
+                      description: The ProtectedEnvironment.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    missing:
+                      description: How many more approvals it needs.
+                      maximum: 2147483647
+                      minimum: 0
+                      type: integer
+                    teams:
+                      description: The teams whose approvals count for it. Empty if all Reviewers' do.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - rule: self.matches("^[A-Za-z0-9]([-._A-Za-z0-9]*[A-Za-z0-9])?$")
+                          message: write letters and digits, with '-', '.' and '_' only between them, and no spaces
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    hardwareKeysOnly:
+                      default: false
+                      description: Whether only approvals with a hardware key count for it.
+                      type: boolean
+                  required:
+                  - environment
+                  - missing
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: atomic
               confirmer:
                 description: The Reviewer who requested this change, if they may confirm it themselves with a confirming key.
                 maxLength: 253

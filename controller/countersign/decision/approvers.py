@@ -18,6 +18,7 @@ from countersign.decision.votes import (
     ApprovalRefused,
     Vote,
     rebuild_statement,
+    try_parse_public_key,
     verify_approval_signature,
 )
 from countersign.kube.times import format_time
@@ -129,6 +130,15 @@ class Approvers:
             if reviewer.keys and (not self.environments or self._is_in_any_team(name)):
                 names.append(name)
         return tuple(names)
+
+    def can_count_for(self, name: str, environment: ProtectedEnvironment) -> bool:
+        """Whether this eligible Reviewer has the team and the key type that the environment needs."""
+        if not self._is_in_team(name, environment):
+            return False
+        if not environment.approvals.hardware_keys_only:
+            return True
+        keys = (try_parse_public_key(key.public_key) for key in self.snapshot.reviewers[name].keys)
+        return any(key is not None and key.hardware for key in keys)
 
     def get_usernames(self, name: str) -> frozenset[str]:
         """The casefolded usernames of a Reviewer. Two Reviewers that share one are one person."""

@@ -31,6 +31,7 @@ from countersign.api.names import (
 )
 from countersign.api.outcomes import SHARED_AGENT_NOTE
 from countersign.api.protected_kinds import KINDS, get_affected_namespace
+from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, DenialAdvice
 from countersign.decision.follow_up import FollowUpBlock
@@ -168,7 +169,7 @@ class _PendingDenial:
             needs += " You are not a registered Reviewer, so it needs one more approval than usual."
         if self.advice.can_confirm:
             needs += f" {_GET_A_KEY}"
-        if self.state and len(self.state.tally.eligible) < self.state.tally.required:
+        if self.state and self.state.tally.has_too_few_reviewers:
             needs += f" {_TOO_FEW_REVIEWERS}"
         remaining = self.state.tally.remaining_reviewers if self.state else ()
         reviewers = format_truncated_list(remaining, _MAX_NAMES_LISTED) or "nobody"
@@ -195,13 +196,16 @@ class _PendingDenial:
         request = self.request
         votes = 0
         required = request.required
+        shortfalls: list[str] = []
         if self.state:
             votes = self.state.tally.displayed_approval_count
             required = self.state.tally.required
+            shortfalls = describe_shortfalls(self.state.tally.shortfalls)
         until = ""
         if isinstance(self.context.who, Human):
             until = f", until {format_time(request.expires_at)}"
         needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
+        needs = " ".join([needs, *shortfalls])
         if is_shared_agent(self.context.who):
             needs += f" {SHARED_AGENT_NOTE} {_WITHOUT_KUBECTL}"
         # Mention the PVCs, because they can be why an agent may not delete even its own namespace.

@@ -11,11 +11,19 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_TARGET_CHANGED
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.types import Approval, ChangeRequest, Losses, ProtectedEnvironment, Requester
+from countersign.api.shortfalls import Shortfall
+from countersign.api.types import (
+    Approval,
+    ApprovalRules,
+    ChangeRequest,
+    Losses,
+    ProtectedEnvironment,
+    Requester,
+)
 from countersign.decision.approvers import Approvers, find_approvers
 from countersign.decision.confirmation import (
     find_confirmer_of_request,
@@ -47,7 +55,13 @@ class EnvironmentTally:
     required: int
     votes: tuple[Vote, ...]
     quorum_at: datetime | None
-    use_within: timedelta
+    rules: ApprovalRules
+    candidates: frozenset[str]
+    """The Reviewers who have not approved yet, and whose approval would count here."""
+
+    @property
+    def missing(self) -> int:
+        return max(self.required - len(self.votes), 0)
 
     @property
     def has_enough_approvals(self) -> bool:
@@ -67,6 +81,8 @@ class ApprovalTally:
     rejection: Approval | None
     eligible: tuple[str, ...]
     """The Reviewers who may approve and have a key, including those who have approved."""
+    remaining_reviewers: tuple[str, ...]
+    """The eligible reviewers whose approval would help. People are told to ask only these."""
     quorum_at: datetime | None
     """When the request was approved or confirmed. Until then it is None, like `usable_until`."""
     usable_until: datetime | None
@@ -85,10 +101,21 @@ class ApprovalTally:
         return (*self.votes, self.confirmation)
 
     @property
-    def remaining_reviewers(self) -> tuple[str, ...]:
-        """The eligible reviewers who have not approved yet."""
-        approvers = {vote.reviewer for vote in self.votes}
-        return tuple(name for name in self.eligible if name not in approvers)
+    def shortfalls(self) -> tuple[Shortfall, ...]:
+        return tuple(
+            Shortfall(
+                tally.environment, tally.missing, tally.rules.teams, tally.rules.hardware_keys_only
+            )
+            for tally in self.environments
+            if not tally.has_enough_approvals
+        )
+
+    @property
+    def has_too_few_reviewers(self) -> bool:
+        """Whether a quorum would be missed even if every eligible reviewer approved."""
+        if len(self.eligible) < self.required:
+            return True
+        return any(len(tally.candidates) < tally.missing for tally in self.environments)
 
     @property
     def displayed_approval_count(self) -> int:
@@ -98,7 +125,7 @@ class ApprovalTally:
         """
         missing = max(
             self.required - len(self.votes),
-            *(each.required - len(each.votes) for each in self.environments),
+            *(tally.missing for tally in self.environments),
             0,
         )
         return max(self.required - missing, 0)
@@ -181,7 +208,12 @@ def count_approvals(
     # 2. Each environment needs its own quorum. The total never falls below `request.required`,
     # which reviewers have read. But it can rise, as when the requester's Reviewer is removed.
     extra = int(needs_extra_approval(request.requester, snapshot, who))
-    tallies = tuple(_count_for(each, votes, approvers, extra) for each in approvers.environments)
+    eligible = approvers.list_eligible()
+    undecided = _omit_approvers(eligible, votes, approvers)
+    tallies = tuple(
+        _count_for(environment, votes, undecided, approvers, extra)
+        for environment in approvers.environments
+    )
     required = max([request.required, *(each.required for each in tallies)])
     quorum_at = _find_quorum_time(votes, required, tallies)
 
@@ -208,7 +240,8 @@ def count_approvals(
         environments=tallies,
         invalid=invalid_rejections | invalid_approvals,
         rejection=rejection,
-        eligible=approvers.list_eligible(),
+        eligible=eligible,
+        remaining_reviewers=_list_remaining_reviewers(undecided, required - len(votes), tallies),
         quorum_at=quorum_at,
         usable_until=usable_until,
         confirmer=confirmer.meta.name if confirmer else "",
@@ -315,17 +348,62 @@ def _is_registered(username: str, snapshot: Snapshot) -> bool:
     return any(username in reviewer.usernames for reviewer in snapshot.reviewers.values())
 
 
+def _omit_approvers(
+    names: Sequence[str], votes: Sequence[Vote], approvers: Approvers
+) -> frozenset[str]:
+    """The Reviewers who have not approved. Two Reviewers that share a username are one person."""
+    counted: set[str] = set()
+    for vote in votes:
+        counted |= approvers.get_usernames(vote.reviewer)
+    return frozenset(name for name in names if counted.isdisjoint(approvers.get_usernames(name)))
+
+
 def _count_for(
-    environment: ProtectedEnvironment, votes: Sequence[Vote], approvers: Approvers, extra: int
+    environment: ProtectedEnvironment,
+    votes: Sequence[Vote],
+    undecided: frozenset[str],
+    approvers: Approvers,
+    extra: int,
 ) -> EnvironmentTally:
     counting = tuple(vote for vote in votes if approvers.counts_for(vote, environment))
     required = environment.approvals.required + extra
     quorum_at = None
     if len(counting) >= required:
         quorum_at = counting[required - 1].at
+    candidates = frozenset(name for name in undecided if approvers.can_count_for(name, environment))
     return EnvironmentTally(
-        environment.meta.name, required, counting, quorum_at, environment.approvals.use_within
+        environment.meta.name, required, counting, quorum_at, environment.approvals, candidates
     )
+
+
+class _Quorum(NamedTuple):
+    missing: int
+    candidates: frozenset[str]
+
+    def is_implied_by(self, other: "_Quorum") -> bool:
+        """Whether `other` is stricter, so that the approvals which it lacks complete both."""
+        return other.candidates < self.candidates and other.missing >= self.missing
+
+
+def _list_remaining_reviewers(
+    undecided: frozenset[str], missing_in_total: int, tallies: Sequence[EnvironmentTally]
+) -> tuple[str, ...]:
+    """The candidates of each unmet quorum that no stricter one implies.
+
+    For example, `default` accepts every reviewer. But while a team's environment lacks as many
+    approvals, the team's approvals will count for both, so nobody else's would help.
+    """
+    quorums = [_Quorum(tally.missing, tally.candidates) for tally in tallies]
+    # An approval adds to the total only if it counts for an environment (`check_vote_counts`).
+    accepted = undecided
+    if tallies:
+        accepted = frozenset[str]().union(*(tally.candidates for tally in tallies))
+    quorums.append(_Quorum(missing_in_total, accepted))
+    remaining: set[str] = set()
+    for quorum in quorums:
+        if quorum.missing > 0 and not any(quorum.is_implied_by(other) for other in quorums):
+            remaining |= quorum.candidates
+    return tuple(sorted(remaining))
 
 
 def _find_quorum_time(
@@ -355,7 +433,7 @@ def _compute_use_within(
         accounts = find_protected_cloud_accounts(target.namespace, target.name, snapshot)
         if accounts:
             return min(each.use_within for each in accounts)
-    shortest = min((each.use_within for each in tallies), default=timedelta(hours=1))
+    shortest = min((tally.rules.use_within for tally in tallies), default=timedelta(hours=1))
     if target.is_access:
         return min(shortest, timedelta(hours=1))
     return shortest

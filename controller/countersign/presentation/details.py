@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 
+from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.status_types import Cause
 from countersign.presentation.change_requests import format_short_duration, join_truncated
 from countersign.presentation.request_view import RequestView
@@ -48,6 +49,12 @@ def describe_status(change_request: RequestView, now: datetime) -> Fact:
     )
 
 
+def describe_missing_approvals(change_request: RequestView) -> Fact:
+    if not change_request.is_pending:
+        return Fact("Missing", [])
+    return make_titled_fact("Missing", *describe_shortfalls(change_request.shortfalls))
+
+
 def list_request_details(
     change_request: RequestView, states_of_other_requests: Iterable[str], now: datetime
 ) -> list[Fact]:
@@ -69,6 +76,7 @@ def list_request_details(
             "Round",
             f"{change_request.round}: an earlier request for this change has ended" * is_repeat,
         ),
+        describe_missing_approvals(change_request),
         make_titled_fact(
             "Can approve",
             join_truncated(change_request.remaining_reviewers) * change_request.is_pending,

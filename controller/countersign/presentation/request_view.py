@@ -5,7 +5,7 @@ It validates nothing, so it also reads objects of older and newer versions: an a
 empty. What a reviewer signs is built from the validated schema instead (approvals.py).
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
@@ -18,6 +18,7 @@ from countersign.api.names import (
 )
 from countersign.api.outcomes import Outcome, UsageState
 from countersign.api.retention import Retention
+from countersign.api.shortfalls import Shortfall, read_shortfalls
 from countersign.api.status import (
     read_change_request_status_cause,
     read_conditions,
@@ -165,6 +166,9 @@ class RequestView(NamedTuple):
     approvals: tuple[ApprovalView, ...]
     eligible_reviewers: tuple[str, ...] | None
     """None until the operator has written the status."""
+    remaining_reviewers: tuple[str, ...]
+    """The eligible reviewers whose approval would help."""
+    shortfalls: tuple[Shortfall, ...]
     confirmer: str
     suspension: str
     is_counted: bool
@@ -205,26 +209,25 @@ class RequestView(NamedTuple):
     def approvers(self) -> list[str]:
         return [approval.reviewer for approval in self.approvals]
 
-    @property
-    def remaining_reviewers(self) -> list[str]:
-        approvers = self.approvers
-        return [name for name in self.eligible_reviewers or () if name not in approvers]
-
     def is_eligible(self, reviewer: str) -> bool:
-        """Returns whether this Reviewer may approve the request, as far as the status shows.
-
-        A truncated status lists 1,023 names in alphabetical order, then an entry such as
-        "and 7 more", which may include any later name.
-        """
-        names = self.eligible_reviewers or ()
-        return reviewer in names or (len(names) > 1 and " " in names[-1] and reviewer > names[-2])
+        """Returns whether this Reviewer may approve the request, as far as the status shows."""
+        return _may_include(self.eligible_reviewers or (), reviewer)
 
     def awaits_approval_by(self, reviewer: str) -> bool:
-        return self.is_eligible(reviewer) and reviewer not in self.approvers
+        return _may_include(self.remaining_reviewers, reviewer) and reviewer not in self.approvers
 
     def awaits_self_confirmation_by(self, reviewer: str) -> bool:
         """Returns whether this Reviewer is the requester, and can confirm with a hardware key."""
         return bool(reviewer) and self.confirmer == reviewer
+
+
+def _may_include(names: Sequence[str], reviewer: str) -> bool:
+    """Returns whether a list of Reviewers in the status has this name, or may have had it.
+
+    A truncated list has 1,023 names in alphabetical order, then an entry such as "and 7 more",
+    which may include any later name.
+    """
+    return reviewer in names or (len(names) > 1 and " " in names[-1] and reviewer > names[-2])
 
 
 def parse_change_request_view(document: JsonObject) -> RequestView:
@@ -274,6 +277,8 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         eligible_reviewers=(
             tuple(get_list(status, "eligibleReviewers")) if "eligibleReviewers" in status else None
         ),
+        remaining_reviewers=_read_remaining_reviewers(status, approvals),
+        shortfalls=read_shortfalls(status),
         confirmer=get_string(status, "confirmer"),
         suspension=conditions.get(REQUEST_CONDITION, StatusCondition()).message,
         is_counted="losses" in status,
@@ -297,6 +302,15 @@ def identify_requested_change(document: JsonObject) -> str:
     return render_canonical_json(
         [spec.get("operation"), target, change.get("old"), change.get("new"), key]
     )
+
+
+def _read_remaining_reviewers(
+    status: JsonObject, approvals: Sequence[ApprovalView]
+) -> tuple[str, ...]:
+    """An older operator lists only the eligible reviewers, including those who have approved."""
+    field = "remainingReviewers" if "remainingReviewers" in status else "eligibleReviewers"
+    approvers = {approval.reviewer for approval in approvals}
+    return tuple(name for name in get_list(status, field) if name not in approvers)
 
 
 def _read_target(target: JsonObject) -> TargetView:

@@ -161,6 +161,43 @@ def test_approve_below_quorum_prints_a_command_for_other_reviewers():
     assert f"Ask carol to run:\n  countersign approve {PAYMENTS}\n" in desk.shown
 
 
+def test_approve_asks_only_for_the_team_that_is_missing():
+    request = build_change_request(environments=("default", "owners", "security"))
+    desk = FakeReviewKubectl(request).add_teams(owners="bob", security="sam")
+    assert approve(desk, "payments") == 0
+    before, _, after = " ".join(desk.shown.split()).partition("You approved it.")
+    assert "Environment owners lacks 1 approval from team owners." in before
+    assert "bob, sam " in before
+    assert "UTC. Environment security lacks 1 approval from team security. Ask sam to run:" in after
+
+
+def test_approve_names_the_missing_reviewers_of_each_request_in_a_batch():
+    shop = build_namespace_deletion_request("shop", 1, environments=("default", "owners"))
+    cards = build_namespace_deletion_request("cards", 2, environments=("default", "security"))
+    desk = FakeReviewKubectl(shop, cards).add_teams(owners="pat", security="sam")
+    desk.mark_all_harmless()
+    assert approve(desk, "y", names=("shop", "cards")) == 0
+    assert f"Ask pat to run:\n  countersign approve {shop.meta.name}\n" in desk.shown
+    assert f"Ask sam to run:\n  countersign approve {cards.meta.name}\n" in desk.shown
+
+
+def test_sponsor_is_referred_to_the_team_that_is_missing(capsys):
+    request = build_change_request(environments=("default", "owners"))
+    desk = FakeReviewKubectl(request, username="alice@example.com").add_teams(owners="pat")
+    assert "Ask an eligible reviewer: pat.\n" in approve_expecting_error(capsys, desk)
+
+
+def test_reviewer_whose_approval_would_not_help_can_still_reject():
+    request = build_change_request(environments=("default", "owners"))
+    desk = FakeReviewKubectl(request).add_teams(owners="pat")
+    terminal = desk.build_interactive_terminal()
+    status = sign_change_requests(
+        ReviewerVerdict.REJECT, [PAYMENTS], desk, terminal, NOW, comment="live", timeout_seconds=0
+    )
+    assert status == 0
+    assert 'bob rejected it: "live"' in desk.shown
+
+
 def test_approve_asks_for_no_other_reviewer_while_only_the_retention_is_missing():
     desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, cause=Cause.RETENTION_FAILED.value, approvals=[{"reviewer": "bob"}])

@@ -41,6 +41,25 @@ def listed(monkeypatch, capsys):
     return run
 
 
+@pytest.mark.parametrize(
+    ("reviewer", "title"),
+    [("sam", "Waiting for you, sam:"), ("bob", "Waiting for other reviewers:")],
+)
+def test_request_waits_only_for_the_team_that_is_missing(listed, reviewer, title):
+    request = build_change_request(environments=("default", "security"))
+    desk = FakeReviewKubectl(request, username=f"{reviewer}@example.com").add_teams(security="sam")
+    shown = listed(desk)
+    assert shown.startswith(title)
+    assert "security" in shown
+
+
+def test_status_of_an_older_operator_waits_for_every_eligible_reviewer(listed):
+    desk = FakeReviewKubectl(build_change_request())
+    status = desk.objects["changerequests", "", PAYMENTS]["status"]
+    del status["remainingReviewers"], status["shortfalls"]
+    assert listed(desk).startswith("Waiting for you, bob:")
+
+
 def test_requests_that_the_user_can_approve_are_listed_first(listed):
     desk = FakeReviewKubectl(BILLING, build_change_request()).mark_all_harmless()
     desk.set_status(PAYMENTS, **build_reviewed_status("Serving", lost="load balancer payments/web"))
@@ -182,7 +201,7 @@ def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_is_still
     listed, last, mine
 ):
     desk = FakeReviewKubectl(build_change_request())
-    desk.set_status(PAYMENTS, eligibleReviewers=["alma", last, "and 80 more"])
+    desk.set_status(PAYMENTS, remainingReviewers=["alma", last, "and 80 more"])
     assert ("Waiting for you, bob:" in listed(desk)) is mine
 
 

@@ -161,6 +161,15 @@ def test_wait_says_to_resend_the_command_if_the_request_is_obsolete(agent, reaso
     assert "run your original command again" in agent.told.getvalue()
 
 
+def test_wait_names_the_team_that_is_missing(tmp_path, monkeypatch):
+    request = build_change_request(environments=("default", "owners"))
+    agent = WaitingAgent(tmp_path, monkeypatch, request)
+    agent.desk.add_teams(owners="bob")
+    agent.then = [agent.decide]
+    assert agent.wait(progress=True, command=False) == 0
+    assert "lacks 1 approval from team owners. Who can approve: bob.\n" in agent.told.getvalue()
+
+
 def test_wait_prints_each_progress_message_once(agent):
     agent.then = [lambda: None, lambda: None, agent.decide]
     assert agent.wait(progress=True, command=False) == 0

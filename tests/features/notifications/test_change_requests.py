@@ -38,6 +38,23 @@ def test_pending_request_notifies_eligible_reviewers_once_but_not_the_sponsor(st
     assert notifying.run() == {}
 
 
+def test_pending_request_notifies_only_the_team_whose_approval_is_missing(story, notifying):
+    story.update_spec("reviewers", "carol", teams=["owners"])
+    story.add_environment("shop", namespaces={"selector": {}}, approvals={"teams": ["owners"]})
+    request = get_change_request_name(story.delete())
+    sent = notifying.run()
+    assert sent.keys() == {"a://carol"}
+    assert "\nMissing: Environment shop lacks 1 approval from team owners.\n" in sent["a://carol"]
+    assert story.sign(request, "carol").allowed
+    assert notifying.run().keys() == {"a://alice", "a://bob", "a://carol"}
+
+
+def test_request_for_a_team_without_members_notifies_all_eligible_reviewers(story, notifying):
+    story.add_environment("shop", namespaces={"selector": {}}, approvals={"teams": ["owners"]})
+    story.delete()
+    assert notifying.run().keys() == {"a://bob", "a://carol"}
+
+
 def test_decided_request_also_notifies_the_sponsor(story, notifying):
     request = get_change_request_name(story.delete())
     notifying.run()

@@ -57,6 +57,19 @@ def test_new_request_is_pending_and_reports_its_eligible_reviewers_once(story, o
     )
 
 
+def test_status_names_the_unmet_environments_and_who_can_help(story, operator):
+    story.update_spec("reviewers", "carol", teams=["owners"])
+    story.add_environment("shop", namespaces={"selector": {}}, approvals={"teams": ["owners"]})
+    assert story.sign(get_change_request_name(story.delete()), "bob").allowed
+    status = reconcile_requests(operator)
+    assert status["eligibleReviewers"] == ["bob", "carol"]
+    assert status["remainingReviewers"] == ["carol"]
+    assert status["shortfalls"] == [
+        {"environment": "shop", "missing": 1, "teams": ["owners"], "hardwareKeysOnly": False}
+    ]
+    assert status["message"].endswith("UTC. Environment shop lacks 1 approval from team owners.")
+
+
 def test_failed_read_of_what_a_deletion_would_destroy_is_retried_later(story, operator):
     story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
     get_change_request_name(story.delete())

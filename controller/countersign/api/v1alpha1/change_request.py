@@ -33,6 +33,7 @@ from countersign.api.v1alpha1.base import (
     Kind,
     PrinterColumn,
     Status,
+    Team,
     Time,
     declare_list_type_map,
     parse_meta_and_spec,
@@ -260,6 +261,24 @@ class QuorumModel(Closed):
     ] = None
 
 
+class ShortfallModel(Closed):
+    """The approvals that one environment still lacks."""
+
+    environment: Annotated[_Name, Field(description="The ProtectedEnvironment.")]
+    missing: Annotated[Count, Field(description="How many more approvals it needs.")]
+    teams: Annotated[
+        tuple[Team, ...],
+        Field(
+            max_length=64,
+            description="The teams whose approvals count for it. Empty if all Reviewers' do.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    hardware_keys_only: Annotated[
+        bool, Field(description="Whether only approvals with a hardware key count for it.")
+    ] = False
+
+
 class ReviewModel(Closed):
     """What reviewers read about the target.
 
@@ -384,6 +403,22 @@ class ChangeRequestStatus(Status):
         Field(
             max_length=1024,
             description="The Reviewers who may approve this request.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    remaining_reviewers: Annotated[
+        tuple[_Name, ...],
+        Field(
+            max_length=1024,
+            description="The eligible Reviewers whose approval would help to reach the quorum.",
+            json_schema_extra=ATOMIC,
+        ),
+    ] = ()
+    shortfalls: Annotated[
+        tuple[ShortfallModel, ...],
+        Field(
+            max_length=64,
+            description="The environments that still lack approvals. One approval can count for several.",
             json_schema_extra=ATOMIC,
         ),
     ] = ()

@@ -15,6 +15,7 @@ from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_rev
 from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_list, get_name
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import group_into_batches
 from countersign.presentation.change_requests import drop_superseded_requests, find_reviewer
 from countersign.presentation.details import format_approval_progress, format_time_left
@@ -33,7 +34,19 @@ from countersign.presentation.summary import format_effect_for_table_cell, list_
 from countersign.presentation.text import Line, Muted, Strong, truncate
 
 _GET_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
-_COLUMNS: Final = ("Name", WARNING, USAGE, DELETES, REQUESTER, REASON, "Approvals", "Expires")
+_TEAMS: Final = "Missing teams"
+_COLUMNS: Final = (
+    "Name",
+    WARNING,
+    USAGE,
+    DELETES,
+    REQUESTER,
+    REASON,
+    "Approvals",
+    _TEAMS,
+    "Expires",
+)
+_MAX_TEAMS_LISTED: Final = 3
 _MAX_REASON_LENGTH: Final = 100
 _NONE: Final = ("-",)
 _POLL_SECONDS: Final = 2.0
@@ -194,14 +207,20 @@ def _print_request_table(
     if print_table(terminal, [name.upper() for name in columns], table, columns.index(REASON)):
         return
     for request, row in zip(requests, rows, strict=True):
-        status = (
-            f"({format_approval_progress(request)}, expires in {format_time_left(request, now)})"
-        )
+        progress = format_approval_progress(request)
+        if teams := _format_missing_teams(request):
+            progress += f", missing teams: {teams}"
+        status = f"({progress}, expires in {format_time_left(request, now)})"
         print_text(terminal, Strong(request.name), " ", Muted(status))
         cells = filter(None, (row[WARNING], row[USAGE], row[DELETES]))
         print_text(terminal, *[part for cell in cells for part in ("; ", *cell)][1:], indent=2)
         reason = "".join(row[REASON]) or "no reason given"
         print_truncated(terminal, f"{request.requester.short_name}: {reason}", indent=2)
+
+
+def _format_missing_teams(request: RequestView) -> str:
+    choices = {" or ".join(shortfall.teams) for shortfall in request.shortfalls if shortfall.teams}
+    return format_truncated_list(sorted(choices), _MAX_TEAMS_LISTED)
 
 
 def _build_request_table_cells(request: RequestView, now: datetime) -> list[Line]:
@@ -213,6 +232,7 @@ def _build_request_table_cells(request: RequestView, now: datetime) -> list[Line
         (request.requester.short_name,),
         (truncate(quote_requester_reason(request), _MAX_REASON_LENGTH),),
         (f"{request.approved} of {request.required}",),
+        (_format_missing_teams(request),),
         (format_time_left(request, now),),
     ]
     return [cell if any(cell) else () for cell in cells]

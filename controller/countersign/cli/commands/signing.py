@@ -201,11 +201,13 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         if self.verdict is ReviewerVerdict.CONFIRM:
             check_reviewer_can_confirm_own_request(me, request)
         elif eligible is not None and not request.is_eligible(me):
+            able = request.remaining_reviewers
             instead = ""
             if self.verdict is ReviewerVerdict.REJECT:
+                able = eligible
                 instead = f"\nAs the requester or a sponsor, withdraw it instead: {get_program_name()} withdraw {request.name}"
             raise CountersignError(
-                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {join_truncated(eligible) or 'none is registered yet'}.\n"
+                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {join_truncated(able) or 'none is registered yet'}.\n"
                 f"The requester and the agent's sponsors are never eligible, and an environment may require a team.{instead}"
             )
         if not self.own_keys.keys:
@@ -362,14 +364,17 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         # differ only by seconds in their times.
         for request in decided.values():
             print_text(self.terminal, Success(request.message))
-        if waiting:
+        by_reviewers: dict[tuple[str, ...], list[RequestView]] = {}
+        for request in waiting:
+            by_reviewers.setdefault(request.remaining_reviewers, []).append(request)
+        for reviewers, alike in by_reviewers.items():
             others = (
-                join_truncated(waiting[0].remaining_reviewers, separator=" or ")
+                join_truncated(reviewers, separator=" or ")
                 or "another reviewer (none is registered yet)"
             )
-            print_text(self.terminal, recorded, f" {format_status_message(waiting[0])}")
+            print_text(self.terminal, recorded, f" {format_status_message(alike[0])}")
             # A request that has its quorum stays pending until its data is retained.
-            if lacking := [each for each in waiting if each.cause is not Cause.RETENTION_FAILED]:
+            if lacking := [each for each in alike if each.cause is not Cause.RETENTION_FAILED]:
                 print_text(self.terminal, f"Ask {others} to run:")
                 self.terminal.print_line(f"  {format_review_command(lacking)}")
         if len(counted_requests) < len(request_names):
@@ -416,7 +421,7 @@ def check_reviewer_can_confirm_own_request(reviewer_name: str, request: RequestV
     if request.eligible_reviewers is not None and not request.awaits_self_confirmation_by(
         reviewer_name
     ):
-        able = join_truncated(request.eligible_reviewers)
+        able = join_truncated(request.remaining_reviewers)
         raise CountersignError(
             f"You cannot confirm {request.name} yourself. Ask a reviewer to approve it: {able or 'none is registered yet'}."
         )

@@ -1,8 +1,9 @@
 """Notifies people about change requests.
 
-Eligible reviewers learn that a request is pending. Later, they and the agent's sponsors learn how
-it ended. The condition `Told` lists who was notified. The operator writes it after sending, so
-after a change of leader some people may get the last notification twice.
+The reviewers whose approval would help learn that a request is pending. Later, all eligible
+reviewers and the agent's sponsors learn how it ended. The condition `Told` lists who was notified.
+The operator writes it after sending, so after a change of leader some people may get the last
+notification twice.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -123,8 +124,7 @@ class RequestNotificationReconciler:
     ) -> None:
         """Queues one notification for each stage of a request.
 
-        It goes to the eligible reviewers, and after the decision also to the requester and the
-        sponsors.
+        It goes to reviewers, and after the decision also to the requester and the sponsors.
         """
         name = request.meta.name
         status = self._statuses.get_cached_status("changerequests", name, request.meta.uid)
@@ -140,8 +140,8 @@ class RequestNotificationReconciler:
             # request in the cluster.
             return
         page = snapshot.web_ui.host if snapshot.web_ui else ""
-        able, confirmer = _select_reviewers_to_notify(request, snapshot, now)
         waits = stage == Outcome.PENDING
+        able, confirmer = _select_reviewers_to_notify(request, snapshot, now, is_pending=waits)
         if confirmer and waits and now - (request.meta.created or now) < _CONFIRMATION_GRACE:
             self._changed.add(name)  # check this change request again in the next reconcile
             return
@@ -180,7 +180,7 @@ class RequestNotificationReconciler:
 
 
 def _select_reviewers_to_notify(
-    request: ChangeRequest, snapshot: Snapshot, now: datetime
+    request: ChangeRequest, snapshot: Snapshot, now: datetime, *, is_pending: bool
 ) -> tuple[Sequence[Reviewer], bool]:
     """The reviewers to notify, and whether the requester can confirm the change alone.
 
@@ -192,11 +192,13 @@ def _select_reviewers_to_notify(
         now=now,
         environments=find_current_environments(request, snapshot),
     )
-    names = (
-        result.eligible
-        if not result.confirmer
-        else (result.confirmer, *(result.eligible if request.round > 1 else ()))
-    )
+    if result.confirmer:
+        names = (result.confirmer, *(result.eligible if request.round > 1 else ()))
+    elif is_pending and result.remaining_reviewers:
+        names = result.remaining_reviewers
+    else:
+        # This includes a request that nobody's approval would help, which must not go unnoticed.
+        names = result.eligible
     return [snapshot.reviewers[name] for name in names], bool(result.confirmer)
 
 

@@ -16,6 +16,7 @@ from countersign.features.notifications.recipients import Address
 from countersign.kube.document import JsonObject
 from countersign.kube.times import format_time
 from countersign.operator.reports import Notification
+from countersign.presentation.details import describe_missing_approvals
 from countersign.presentation.facts import (
     WARNING,
     describe_changes,
@@ -200,6 +201,7 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
     return [
         describe_environments(request),
         make_titled_fact("Approvals", SHARED_AGENT_NOTE * request.is_from_shared_agent),
+        describe_missing_approvals(request),
         *(Fact(WARNING, [each.line]) for each in list_warnings(request, now)),
         describe_whether_target_is_in_use(request, now),
         make_titled_fact(changes.title, listed),

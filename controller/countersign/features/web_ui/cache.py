@@ -242,6 +242,7 @@ def _drop_fields_not_shown_in_inbox(request: RequestView) -> RequestView:
         statement="",
         change_lines=lines,
         eligible_reviewers=_intern_value(request.eligible_reviewers),
+        remaining_reviewers=_intern_value(request.remaining_reviewers),
     )
 
 

@@ -197,7 +197,7 @@ class PageRenderer:
             message="" if is_pending and not has_approved else format_status_message(first),
             has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
-            eligible=join_truncated(first.eligible_reviewers or ()),
+            remaining=join_truncated(first.remaining_reviewers),
             is_pending=is_pending,
         )
 

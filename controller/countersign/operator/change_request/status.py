@@ -9,6 +9,7 @@ from countersign.api.digests import compute_deletion_digest, compute_write_diges
 from countersign.api.names import GROUP, REASON_TARGET_CHANGED, VERSION
 from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES, SCALABLE_KINDS, SERVICES
+from countersign.api.shortfalls import describe_shortfalls, render_shortfall
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
 from countersign.decision.quorum import ApprovalTally, RequestPhase, RequestState
@@ -184,7 +185,7 @@ def determine_change_request_outcome(
             passed_over = next(
                 (f" One Approval does not count: {why}" for why in tally.invalid.values()), ""
             )
-            message = f"Waiting for {missing}{_format_environments_lacking_approvals(state)}."
+            message = " ".join([f"Waiting for {missing}.", *describe_shortfalls(tally.shortfalls)])
             if tally.shared_agent:
                 message += f" {SHARED_AGENT_NOTE}"
             return RequestOutcome(Outcome.PENDING, message + passed_over)
@@ -205,17 +206,6 @@ def determine_change_request_outcome(
             )
         case RequestPhase.ENDED:
             return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
-
-
-def _format_environments_lacking_approvals(state: RequestState) -> str:
-    """List the environments that still lack approvals, if the request has several environments."""
-    tallies = state.tally.environments
-    waiting = [
-        f"{each.environment} {len(each.votes)} of {each.required}"
-        for each in tallies
-        if not each.has_enough_approvals
-    ]
-    return f" ({', '.join(waiting)})" if len(tallies) > 1 else ""
 
 
 def join_names_with_and(people: tuple[str, ...]) -> str:
@@ -252,6 +242,8 @@ def build_change_request_status_update(
         },
         "approvals": [_render_vote(vote) for vote in tally.votes],
         "eligibleReviewers": list(tally.eligible),
+        "remainingReviewers": list(tally.remaining_reviewers),
+        "shortfalls": [render_shortfall(shortfall) for shortfall in tally.shortfalls],
         "confirmer": tally.confirmer,
     }
     approved = request_outcome.outcome in (Outcome.APPROVED, Outcome.EXECUTED)

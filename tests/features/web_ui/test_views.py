@@ -1,0 +1,45 @@
+"""What the pages of the web UI tell a reviewer about the approvals that are missing."""
+
+import pytest
+
+from countersign.features.web_ui.cache import WebUiCache
+from countersign.features.web_ui.views import PageRenderer
+from tests.features.web_ui._documents import HOST, build_request_document, build_reviewer_document
+from tests.support.objects import NOW
+from tests.support.world import InMemoryCluster, ManualClock
+
+
+@pytest.fixture
+def document():
+    """The request lacks only Sam's approval, although Bob is eligible too."""
+    document = build_request_document("delete-payments")
+    document["status"] |= {
+        "eligibleReviewers": ["bob.smith", "sam"],
+        "remainingReviewers": ["sam"],
+        "shortfalls": [{"environment": "pci", "missing": 1, "teams": ["security"]}],
+    }
+    return document
+
+
+@pytest.fixture
+def pages(document):
+    cache = WebUiCache(HOST)
+    cache.handle_reviewer_event("MODIFIED", build_reviewer_document())
+    cache.handle_request_event("MODIFIED", document)
+    return PageRenderer(cache, ManualClock(InMemoryCluster(NOW)), HOST)
+
+
+def test_inbox_asks_only_the_reviewers_whose_approval_would_help(pages):
+    assert b"<h2>Waiting for you" in pages.render_inbox("sam").body
+    assert b"<h2>Waiting for other reviewers" in pages.render_inbox("bob.smith").body
+
+
+def test_request_names_the_missing_team_and_still_lets_others_decide(pages, document):
+    page = pages.render_change_request_page("bob.smith", [document]).body
+    assert b"Environment pci lacks 1 approval from team security." in page
+    assert b'value="Reject"' in page
+    assert b'value="Approve"' in page
+
+
+def test_sponsor_is_referred_to_the_reviewers_whose_approval_would_help(pages, document):
+    assert b"Who can approve: sam." in pages.render_change_request_page("alice", [document]).body
