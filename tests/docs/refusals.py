@@ -61,6 +61,8 @@ BY_PERSON = replace(CASE, who=Human("dave", ""))
 PENDING = evaluate_change_request(REQUEST, build_snapshot(REQUEST, build_person("bob")), NOW)
 NO_REVIEWERS = replace(PENDING, tally=replace(PENDING.tally, eligible=(), remaining_reviewers=()))
 CONFIRMABLE = replace(PENDING, tally=replace(PENDING.tally, confirmer="dave"))
+TEAMS = build_environment(teams=("security",))
+LACKS_TEAM = evaluate_change_request(REQUEST, build_snapshot(REQUEST, TEAMS), NOW)
 ANSWERS = {
     denial.deny_pending_approval: (
         denial.deny_pending_approval(CASE, REQUEST, None),
@@ -91,6 +93,7 @@ ANSWERS = {
             replace(REQUEST, operation="CREATE", target=POD_SECURITY),
             None,
         ),
+        denial.deny_pending_approval(CASE, REQUEST, LACKS_TEAM),
         denial.deny_pending_approval(BY_PERSON, REQUEST, CONFIRMABLE),
     ),
     denial.deny_rejected_request: (
