@@ -1,4 +1,4 @@
-"""`undo` loses no data, repeats no change, and keeps Helm's release records consistent."""
+"""`undo` loses no data, repeats no change, and keeps Helm's revisions consistent."""
 
 import base64
 import json
@@ -45,6 +45,24 @@ def test_undo_never_overwrites_a_rotated_secret_without_saving_a_copy(cluster, a
         alice, f"undo secret/db -n {name} --yes"
     )
     assert read_secret_value() == "fresh"
+
+
+@pytest.mark.nightly(reason="restarts the operator")
+def test_change_request_selects_its_deletion_although_the_operator_wrote_no_record(cluster, alice):
+    name = cluster.namespace("shop")
+    url = path("deployments", "web", namespace=name)
+    cluster.api.create(path("deployments", namespace=name), deployment("web", replicas=0))
+    request = cluster.delete("kiro", url).held()
+    cluster.stop_operator()
+    try:
+        cluster.approve(request)
+        waiting.until(lambda: cluster.delete("kiro", url).ok, "the deletion was to be allowed")
+        wait_for_entries(cluster, name, 1)
+        assert not cluster.api.exists(path("configmaps", request, namespace="countersign"))
+    finally:
+        cluster.start_operator()
+    assert "1 restored" in run_plugin(alice, f"undo {request} --yes")
+    assert cluster.api.exists(url)
 
 
 @pytest.mark.nightly(reason="runs the plugin with a narrow role")
