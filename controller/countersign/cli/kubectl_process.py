@@ -98,5 +98,6 @@ class _PipeReader(Thread):
             self.join(_PROMPT_DELAY)
             if self.is_alive() and len(waiting) > self.printed_length:
                 sys.stderr.write(sanitize_for_display(waiting[self.printed_length :]))
+                sys.stderr.flush()  # A prompt ends without a newline.
                 self.printed_length = len(waiting)
             waiting = self._read.decode("utf-8", "replace")
