@@ -119,6 +119,15 @@ async def test_api_error_carries_the_servers_status_and_message(api, server, cod
     assert str(error.value) == f"the API server says {code}"
 
 
+@pytest.mark.parametrize(("code", "reason"), [(409, "AlreadyExists"), (429, "TooManyRequests")])
+async def test_api_error_carries_the_servers_reason(api, server, code, reason):
+    body = build_status_body(code) | {"reason": reason}
+    server.queue_response(NAMESPACES, code, body, headers={"Retry-After": "90"})
+    with pytest.raises(ApiError) as error:
+        await api.create(NAMESPACES, {"metadata": {"name": "payments"}})
+    assert error.value.reason == reason
+
+
 @pytest.mark.parametrize(
     "body", [b"404 page not found\n", b"{}", b"[]", b"\xff", b"", b'{"kind":"Status","code":500}']
 )

@@ -100,7 +100,7 @@ class SimulatedApi:
             )
         )
         if request.headers.get("Authorization") != f"Bearer {self.token}":
-            return _build_failure_response(401, "Unauthorized")
+            return _build_failure_response(ApiError(401, "Unauthorized", "Unauthorized"))
         for each in self.canned:
             if each.times and re.search(each.pattern, request.path_qs):
                 each.times -= 1
@@ -140,7 +140,7 @@ class SimulatedApi:
                 )
             )
         except ApiError as error:
-            return _build_failure_response(error.status, str(error))
+            return _build_failure_response(error)
 
     async def _watch(self, request: web.Request, plural: str) -> web.StreamResponse:
         since, at, cut, over = int(request.query["resourceVersion"]), 0, self._cut, self._over
@@ -183,15 +183,16 @@ async def _write_watch_event(response: web.StreamResponse, kind: str, document: 
     await response.write(json.dumps({"type": kind, "object": document}).encode() + b"\n")
 
 
-def _build_failure_response(code: int, message: str) -> web.Response:
+def _build_failure_response(error: ApiError) -> web.Response:
     status = {
         "kind": "Status",
         "apiVersion": "v1",
         "status": "Failure",
-        "message": message,
-        "code": code,
+        "message": str(error),
+        "reason": error.reason,
+        "code": error.status,
     }
-    return web.json_response(status, status=code)
+    return web.json_response(status, status=error.status)
 
 
 @asynccontextmanager

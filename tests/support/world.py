@@ -89,7 +89,7 @@ class InMemoryCluster:
         """
         path = build_api_path(plural, name, namespace=namespace)
         if path in self.objects:
-            raise ConflictError(409, f'{plural} "{name}" already exists')
+            raise ConflictError(409, f'{plural} "{name}" already exists', "AlreadyExists")
         marks = {mark: dict(parts.pop(mark)) for mark in ("labels", "annotations") if mark in parts}
         if plural == "namespaces":
             parts = {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}, **parts}
@@ -339,7 +339,7 @@ class MemoryApi:
             return {**_copy(body), "metadata": {**body["metadata"], "uid": "of-a-dry-run"}}
         where = f"{path}/{body['metadata']['name']}"
         if where in self.objects:
-            raise ConflictError(409, f"{where} already exists")
+            raise ConflictError(409, f"{where} already exists", "AlreadyExists")
         return self._store(where, _copy(body))
 
     async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:

@@ -13,15 +13,24 @@ from countersign.kube.errors import CountersignError, MalformedObjectError
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 """The Accept header for a list of which we only need the metadata."""
 
+ALREADY_EXISTS: Final = "AlreadyExists"
+"""The API server's reason if the name of a new object is taken."""
+
 _TRANSIENT_STATUSES: Final = frozenset({0, 408, 429, *range(500, 600)})
 
 
 class ApiError(CountersignError):
-    """The API server answered with an error. `status` is 0 if there was no usable answer."""
+    """The API server answered with an error.
 
-    def __init__(self, status: int, message: str) -> None:
+    `status` is the HTTP status, or 0 if there was no usable answer. `reason` is the `reason` of the
+    server's Status, such as "AlreadyExists", or "" if it gave none. Use these two where they tell
+    errors apart, since an admission policy or webhook can put any words into the message.
+    """
+
+    def __init__(self, status: int, message: str, reason: str = "") -> None:
         super().__init__(message)
         self.status = status
+        self.reason = reason
 
     @property
     def is_transient(self) -> bool:

@@ -70,8 +70,8 @@ class _TooLargeError(Exception):
 class _BusyError(ApiError):
     """The API server did not process the request, and asks for a retry after `pause` seconds."""
 
-    def __init__(self, status: int, message: str, pause: int) -> None:
-        super().__init__(status, message)
+    def __init__(self, error: ApiError, pause: int) -> None:
+        super().__init__(error.status, str(error), error.reason)
         self.pause = pause
 
 
@@ -285,11 +285,9 @@ class KubernetesApi:
         except _TRANSPORT_ERRORS as error:
             raise ApiError(status, f"{method} {path}: {fault} ({error!r}).") from error
         pause = response.headers.get("Retry-After", "")
-        raise (
-            _BusyError(status, str(failure), int(pause))
-            if status in _BUSY_STATUSES and pause.isdecimal()
-            else failure
-        )
+        if status in _BUSY_STATUSES and pause.isdecimal():
+            raise _BusyError(failure, int(pause))
+        raise failure
 
     def _update_clock_skew(self, date_header: str) -> None:
         if self._clock is None or not date_header:
@@ -378,6 +376,6 @@ def _build_http_error(status: int, body: bytes) -> ApiError:
 
 def _build_status_error(status: Any) -> ApiError:
     code = status.get("code", 0) if isinstance(status, Mapping) else 0
-    return _ERRORS.get(code, ApiError)(
-        code, get_string(status, "message") or f"The API server answered {code}."
-    )
+    message = get_string(status, "message") or f"The API server answered {code}."
+    error_type = _ERRORS.get(code, ApiError)
+    return error_type(code, message, get_string(status, "reason"))

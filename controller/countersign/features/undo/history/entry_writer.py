@@ -16,7 +16,7 @@ from countersign.features.undo.history.storage import (
     is_permanent_write_error,
     is_too_large_error,
 )
-from countersign.kube.api import Api, ApiError, ConflictError
+from countersign.kube.api import ALREADY_EXISTS, Api, ApiError
 from countersign.kube.document import JsonObject
 
 _log: Final = logging.getLogger(__name__)
@@ -124,7 +124,7 @@ class HistoryEntryWriter:
             if entry.sealed:
                 await self._create_entry_secret(stored, draft)
         except ApiError as error:
-            is_taken = "already exists" in str(error) and not stored
+            is_taken = error.reason == ALREADY_EXISTS and not stored
             if is_taken and entry.operation == CREATE:
                 return None  # Another replica has recorded the same creation (routing.py).
             if is_taken and entry.operation == UPDATE:
@@ -156,7 +156,7 @@ class HistoryEntryWriter:
         )
         try:
             await self._api.create(f"{self._root}/secrets", body, timeout=_WRITE_TIMEOUT)
-        except ConflictError as error:
-            # "Already exists" is a success: an earlier write was stored, but its response was lost.
-            if "already exists" not in str(error):
+        except ApiError as error:
+            # If the Secret exists, an earlier write was stored, and only its response was lost.
+            if error.reason != ALREADY_EXISTS:
                 raise

@@ -69,7 +69,8 @@ class HistoryHealthReconciler:
         now = self._clock.now()
         error = await probe_history_store(self._api, self._store, now, timeout=_PROBE_TIMEOUT)
         # A rollback takes this permission from the operator while it still runs. That says nothing
-        # about the webhook's writes, and an older operator would never clear the warning.
+        # about the webhook's writes, and an operator without this probe would never clear the
+        # warning. A full quota has the reason Forbidden too, so only the message tells them apart.
         if error is None or 'cannot create resource "secrets"' in str(error):
             self._failing_since = None
             return ""

@@ -30,6 +30,7 @@ A backup would retain discarded values, and restoring it drops the Secrets' owne
 HELM_LABELS: Final = {"owner": "helm"}
 """Controllers that cache all Secrets use this label to skip Helm's large release records."""
 _TIMEOUT_SECONDS: Final = 1.0
+# The API server passes on these errors of etcd, like that of a full database, without a reason.
 _TOO_LARGE_MESSAGES: Final = ("request is too large", "larger than max")
 
 
@@ -88,9 +89,9 @@ def _encode_body_data(key: str, compressed_body: bytes) -> Json:
 
 
 def is_too_large_error(error: ApiError) -> bool:
-    return error.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE or any(
-        each in str(error) for each in _TOO_LARGE_MESSAGES
-    )
+    if error.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+        return True
+    return any(message in str(error) for message in _TOO_LARGE_MESSAGES)
 
 
 def is_permanent_write_error(error: ApiError) -> bool:
@@ -128,5 +129,5 @@ async def probe_history_store(
         # Remove the test object's random name from the error, so that the same failure always gives
         # the same message.
         message = " ".join(str(error).replace(entry.name, "trial").split())
-        return ApiError(error.status, message[:500])
+        return ApiError(error.status, message[:500], error.reason)
     return None
