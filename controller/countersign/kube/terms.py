@@ -146,11 +146,10 @@ def make_list_term(*items: CelTerm) -> CelTerm:
 
 
 def make_constant_term(value: object) -> CelTerm:
-    return (
-        value
-        if isinstance(value, CelTerm)
-        else CelTerm("null" if value is None else render_constant(value), lambda _: value)
-    )
+    if isinstance(value, CelTerm):
+        return value
+    cel = "null" if value is None else render_constant(value)
+    return CelTerm(cel, lambda _: value)
 
 
 ALWAYS: Final = CelTerm(TRUE, lambda _: True)
