@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from difflib import unified_diff
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from countersign.api.names import API_VERSION, MANUAL
 from countersign.api.sentences import DRY_RUN
@@ -44,6 +44,16 @@ _KINDS_WITH_IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"
 
 Their InForce condition says when that is done.
 """
+
+
+class _Step(NamedTuple):
+    """What must be done to apply one manifest."""
+
+    manifest: JsonObject
+    existing: JsonObject
+    """The object in the cluster. It is empty if the object must be created."""
+    change: JsonObject
+    """The manifest, merged with the existing object. It is empty if that object is up to date."""
 
 
 def add_apply_flags(parser: argparse.ArgumentParser) -> None:
@@ -103,67 +113,84 @@ def apply_manifests(
     An existing object keeps its metadata. Its lists gain the missing entries, and its scalars take
     the manifest's values. With `replace`, its lists are replaced too. Raises CountersignError.
     """
-    *live, context = run_concurrently(
+    *existing_objects, context = run_concurrently(
         *(partial(get_existing_object, cluster, document) for document in documents),
         partial(get_context_name, cluster),
     )
-    merged = [
-        _merge_with_existing(old, document, replace=replace)
-        for document, old in zip(documents, live, strict=True)
-    ]
-    new = [document for document in merged if document]
-    if not new:
+    steps = []
+    for document, existing in zip(documents, existing_objects, strict=True):
+        change = _merge_with_existing(existing, document, replace=replace)
+        steps.append(_Step(document, existing, change))
+    changes = [step.change for step in steps if step.change]
+    if not changes:
         terminal.print_line("Nothing to do: these objects already exist and are up to date.")
         return 0
-    for each in new:
-        _validate_manifest(each)
-    _check_creations(cluster, [each for each, old in zip(merged, live, strict=True) if not old])
-    for change, old in zip(merged, live, strict=True):
-        if change and old:
-            _dry_run_patch(cluster, change)
-    _show_changes(terminal, merged, live)
-    created = [get_namespaced_name(each) for each in documents if each["kind"] == "ServiceAccount"]
-    if identities := [each for each in new if each["kind"] == "AgentIdentity"]:
-        warn_of_unregistered_sponsors(cluster, terminal, identities)
-    for each in identities:
-        warn_of_missing_accounts(cluster, terminal, each, created)
+
+    _check_changes(cluster, steps)
+    _show_changes(terminal, steps)
+    _warn_of_unknown_sponsors_and_accounts(cluster, terminal, steps)
     if not yes:
         require_confirmation(terminal, f"Apply this to {context}?", "--yes")
-    for document, change, old in zip(documents, merged, live, strict=True):
-        _apply_change(cluster, terminal, document, change, old)
-    if terminal.is_tty and new[-1]["kind"] not in _KINDS_WITH_IN_FORCE:
+
+    for step in steps:
+        _apply_step(cluster, terminal, step)
+    # After a kind with an InForce condition, the output already ends with "is in force."
+    if terminal.is_tty and changes[-1]["kind"] not in _KINDS_WITH_IN_FORCE:
         terminal.print_line(style_green("Applied."))
     return 0
 
 
-def _show_changes(
-    terminal: Terminal, changes: Sequence[JsonObject], live: Sequence[JsonObject]
-) -> None:
-    """A change is empty if its live object is up to date. A live object is empty if it is new."""
+def _check_changes(cluster: KubectlClient, steps: Sequence[_Step]) -> None:
+    """Validates the changes against their schemas and in dry runs. Raises CountersignError."""
+    for step in steps:
+        if step.change:
+            _validate_manifest(step.change)
+    _check_creations(cluster, [step.change for step in steps if not step.existing])
+    for step in steps:
+        if step.change and step.existing:
+            _dry_run_patch(cluster, step.change)
+
+
+def _show_changes(terminal: Terminal, steps: Sequence[_Step]) -> None:
     if not terminal.is_tty:
-        terminal.print_line(to_yaml([each for each in changes if each]))
-    for change, old in zip(changes, live, strict=True):
-        if change and old:
+        terminal.print_line(to_yaml([step.change for step in steps if step.change]))
+    for _, existing, change in steps:
+        if change and existing:
             terminal.print_line(
                 f"{get_string(change, 'kind')} {get_name(change)} already exists, and will be changed as follows:"
             )
             _print_diff(
-                terminal, {key: old.get(key) for key in change if key != "metadata"}, change
+                terminal, {key: existing.get(key) for key in change if key != "metadata"}, change
             )
         elif change and terminal.is_tty:
             terminal.print_line(f"Create {summarize_manifest(change)}")
 
 
-def _apply_change(
-    cluster: KubectlClient,
-    terminal: Terminal,
-    document: JsonObject,
-    change: JsonObject,
-    old: JsonObject,
+def _warn_of_unknown_sponsors_and_accounts(
+    cluster: KubectlClient, terminal: Terminal, steps: Sequence[_Step]
 ) -> None:
-    """It waits for an unchanged object too, since an earlier run may have been interrupted."""
-    if change and old:
-        _patch_object(cluster, change, old)
+    """Checks the sponsors and ServiceAccounts of each AgentIdentity that is new or changed."""
+    identities = [step.change for step in steps if step.change.get("kind") == "AgentIdentity"]
+    if not identities:
+        return
+    warn_of_unregistered_sponsors(cluster, terminal, identities)
+    accounts_being_created = [
+        get_namespaced_name(step.manifest)
+        for step in steps
+        if step.manifest["kind"] == "ServiceAccount"
+    ]
+    for identity in identities:
+        warn_of_missing_accounts(cluster, terminal, identity, accounts_being_created)
+
+
+def _apply_step(cluster: KubectlClient, terminal: Terminal, step: _Step) -> None:
+    """Creates or patches the object. If its kind has an InForce condition, it waits for that.
+
+    It waits for an unchanged object too, since an earlier run may have been interrupted.
+    """
+    document, existing, change = step
+    if change and existing:
+        _patch_object(cluster, change, existing)
     elif change:
         _create_object(cluster, change)
     title = style_green(f"{document['kind']} {get_name(document)}")
@@ -302,7 +329,7 @@ def _print_diff(terminal: Terminal, old: JsonObject, new: JsonObject) -> None:
         to_yaml([old]).splitlines(), to_yaml([new]).splitlines(), n=0, lineterm=""
     ):
         if not line.startswith(("---", "+++", "@@")):
-            terminal.print_line((style_green if line.startswith("+") else style_red)(line))
+            terminal.print_line(style_green(line) if line.startswith("+") else style_red(line))
 
 
 def _patch_object(cluster: KubectlClient, document: JsonObject, old: JsonObject) -> None:

@@ -115,7 +115,7 @@ def _measure_display_width(text: str) -> int:
     """The number of columns. East Asian characters take two."""
     if text.isascii():
         return len(text)
-    return sum(1 + (unicodedata.east_asian_width(character) in "WF") for character in text)
+    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in text)
 
 
 def _take_prefix(text: str, width: int) -> str:

@@ -50,12 +50,16 @@ _REALM_PREFIX: Final = re.compile(r"[^\W\d][\w.-]*[:\\|#].")
 
 
 def read_usernames(file: str, terminal: Terminal) -> list[str]:
-    """The usernames in a file. `terminal` gets the warnings. Raises CountersignError."""
+    """Returns the usernames in a file, in the four steps that this module's docstring lists.
+
+    `terminal` gets the warnings. Raises CountersignError.
+    """
     cells = [_extract_cell(line) for line in _read_lines(file)]
     lines = [cell for cell in cells if not _FORMATTING.fullmatch(cell)]  # step 1
     if heading := _find_heading(lines):  # step 2
         terminal.print_line(f"{file}: skipped as a header: {_quote(heading)}")
-        lines = [line for line in lines[len(heading) :] if line != heading[-1]]
+        column_header = heading[-1]  # It may be repeated further down.
+        lines = [line for line in lines[len(heading) :] if line != column_header]
     if not lines:
         raise CountersignError(f"{file} contains no usernames. Write {_FORMAT_HINT}.")
     if invalid := [line for line in lines if _has_invalid_characters(line)]:

@@ -168,24 +168,29 @@ def _build_parser() -> argparse.ArgumentParser:
 
 
 def _check_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
-    if (options.account or options.group or options.user) and (options.namespace or options.read):
+    """Exits with a usage error if flags contradict each other, or if --account is malformed."""
+    keeps_permissions = options.account or options.group or options.user
+    is_one_agent_per_person = options.each or options.group
+    if keeps_permissions and (options.namespace or options.read):
         parser.error(
             "--account, --group and --user do not change permissions: remove --namespace and --read"
         )
     for name in options.read:
         if name in options.namespace:
             parser.error(f"-n {name} lets the agent write there: remove it, or --read {name}")
-    if (options.each or options.group) and options.sponsor:
+    if is_one_agent_per_person and options.sponsor:
         parser.error(
             "with --each and --group, each person is the sponsor of their own agent: remove --sponsor"
         )
-    if (options.each or options.group) and options.shared:
+    if is_one_agent_per_person and options.shared:
         parser.error("with --each and --group, each person has their own agent: remove --shared")
-    namespace, _, account = (options.account or "").partition("/")
-    if options.account and not (namespace and account):
-        parser.error(
-            f"--account {options.account}: use the form NAMESPACE/NAME, such as ci/{options.account.strip('/') or 'bot'}"
-        )
+    if options.account:
+        namespace, _, account = options.account.partition("/")
+        if not namespace or not account:
+            example = options.account.strip("/") or "bot"
+            parser.error(
+                f"--account {options.account}: use the form NAMESPACE/NAME, such as ci/{example}"
+            )
 
 
 def _check_user_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:

@@ -66,46 +66,74 @@ _FLAG_SOURCES: Final[NameSources] = {
 }
 # The values of cobra's completion directives ShellCompDirectiveNoFileComp and
 # ShellCompDirectiveDefault.
-_NO_FILES, _FILE_FLAGS = ":4", ":0"
+_NO_FILES: Final = ":4"
+_SUGGEST_FILES: Final = ":0"
 
 
 def print_command_line_completions(
     typed_words: Sequence[str], commands: CommandTable, name_sources: NameSources
 ) -> int:
-    """`typed_words`: the words after `kubectl countersign`; the last one is not finished.
+    """Prints the suggestions for the last of `typed_words`, which is not finished.
 
-    `name_sources`: for the commands of features.
+    `typed_words` are the words after `kubectl countersign`. For example, ["add", "ag"] gives
+    `agent`. `name_sources` list the names that the commands of features take.
     """
-    *before, begun = typed_words or [""]
-    if not before and not begun.startswith("-"):
-        return _print_completions(commands.descriptions, begun)
-    name = before[0] if before and not before[0].startswith("-") else "list"
-    path = before[:2] if name in commands.subcommands else [name]
-    if name in commands.subcommands and len(before) == 1:
-        return _print_completions(dict.fromkeys(commands.subcommands[name], ""), begun)
-    if "--" in before:  # the words after `--` are another program's command line
-        return _print_completions({}, begun, _FILE_FLAGS)
-    parser = get_parser_of_command(commands.run, path) if name in commands.descriptions else None
+    *previous_words, partial_word = typed_words or [""]
+    if not previous_words and not partial_word.startswith("-"):
+        return _print_completions(commands.descriptions, partial_word)
+
+    command = "list"  # The default command
+    if previous_words and not previous_words[0].startswith("-"):
+        command = previous_words[0]
+    command_words = [command]
+    if command in commands.subcommands:
+        if len(previous_words) == 1:
+            subcommands = dict.fromkeys(commands.subcommands[command], "")
+            return _print_completions(subcommands, partial_word)
+        command_words = previous_words[:2]
+
+    if "--" in previous_words:  # the words after `--` are another program's command line
+        return _print_completions({}, partial_word, _SUGGEST_FILES)
+    if command not in commands.descriptions:
+        return _print_completions({}, partial_word)
+    parser = get_parser_of_command(commands.run, command_words)
     if parser is None:
-        return _print_completions({}, begun)
-    flags = {
-        flag: action for action in list_argparse_actions(parser) for flag in action.option_strings
-    }
-    flag, has_value, value = begun.partition("=")
-    if has_value and flag in flags:
-        return _complete_flag_value(flags[flag], before, value)
-    if before and before[-1] in flags and flags[before[-1]].nargs != 0:
-        return _complete_flag_value(flags[before[-1]], before[:-1], begun)
-    if begun.startswith("-"):
-        return _print_completions(
-            {flag: _format_argument_help(flags[flag]) for flag in sorted(flags)}, begun
-        )
-    argument = next(
-        (each for each in list_argparse_actions(parser) if not each.option_strings), None
+        return _print_completions({}, partial_word)
+    name_source = {**_ARGUMENT_SOURCES, **name_sources}.get(command)
+    typed_arguments = previous_words[len(command_words) :]
+    return _complete_flag_or_argument(
+        parser, name_source, previous_words, partial_word, values_to_skip=typed_arguments
     )
-    source = {**_ARGUMENT_SOURCES, **name_sources}.get(name)
+
+
+def _complete_flag_or_argument(
+    parser: argparse.ArgumentParser,
+    name_source: NameSource | None,
+    previous_words: Sequence[str],
+    partial_word: str,
+    values_to_skip: Iterable[str],
+) -> int:
+    """Suggests a flag's value, a flag, or the first positional argument of the parser's command.
+
+    `name_source` and `values_to_skip` apply only to the positional argument.
+    """
+    actions = list_argparse_actions(parser)
+    flags: dict[str, argparse.Action] = {}
+    for action in actions:
+        flags |= dict.fromkeys(action.option_strings, action)
+
+    typed_flag, equals_sign, partial_value = partial_word.partition("=")
+    if equals_sign and typed_flag in flags:  # such as --context=pro
+        return _complete_flag_value(flags[typed_flag], previous_words, partial_value)
+    previous_flag = flags.get(previous_words[-1]) if previous_words else None
+    if previous_flag and previous_flag.nargs != 0:  # such as --context pro
+        return _complete_flag_value(previous_flag, previous_words[:-1], partial_word)
+    if partial_word.startswith("-"):
+        help_by_flag = {flag: _format_argument_help(flags[flag]) for flag in sorted(flags)}
+        return _print_completions(help_by_flag, partial_word)
+    positional = next((action for action in actions if not action.option_strings), None)
     return _complete_argument_value(
-        argument, source, before, begun, values_to_skip=before[len(path) :]
+        positional, name_source, previous_words, partial_word, values_to_skip
     )
 
 
@@ -126,11 +154,10 @@ def _complete_argument_value(
 ) -> int:
     """`values_to_skip`: values that are on the command line already."""
     if action and "FILE" in str(action.metavar):
-        return _print_completions({}, partial_word, _FILE_FLAGS)
+        return _print_completions({}, partial_word, _SUGGEST_FILES)
     values = list(action.choices or ()) if action else []
-    values += (
-        _fetch_completion_names_from_cluster(name_source, previous_words) if name_source else []
-    )
+    if name_source:
+        values += _fetch_completion_names_from_cluster(name_source, previous_words)
     return _print_completions(
         {value: "" for value in values if value not in values_to_skip}, partial_word
     )

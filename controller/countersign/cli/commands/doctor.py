@@ -14,7 +14,7 @@ from countersign.api.deployers import identify_gitops_tool
 from countersign.api.history import get_history_namespace
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.retention import HISTORY_WRITABLE
-from countersign.api.status_types import ReportedBypass
+from countersign.api.status_types import ReportedBypass, StatusCondition
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
 from countersign.cli.accounts import collect_namespaced_names, describe_missing_accounts
 from countersign.cli.arguments import build_command_parser, build_kubectl
@@ -142,6 +142,10 @@ def collect_findings(
 ) -> list[Finding]:
     """Runs all checks of the cluster, and returns the result of the dry-run deletion first.
 
+    1. Read the objects that several checks need. If Countersign is uninstalled, report only that.
+    2. Derive the inputs of the checks from these objects.
+    3. Run the checks, including `checks`, which the features bring.
+
     Raises KubectlError if Countersign's custom resources cannot be read.
     """
     from countersign.cli.access import fetch_rbac  # noqa: PLC0415  # Imported lazily, like the next
@@ -156,6 +160,7 @@ def collect_findings(
         check_unregistered_agents,
     )
 
+    # Step 1: read. `list_if_allowed` gives None if the user may not list that kind.
     environments, identities, rbac, *others = run_concurrently(
         partial(list_objects, cluster, f"protectedenvironments.{GROUP}"),
         partial(list_objects, cluster, f"agentidentities.{GROUP}"),
@@ -186,41 +191,43 @@ def collect_findings(
         partial(list_if_allowed, cluster, "serviceaccounts", "--all-namespaces"),
     )
     namespaces, bindings, leases, deployments, collectors, approved, service_accounts = others
-    if bindings is not None and not bindings and not has_webhook_configuration(cluster):
+    is_operator_binding_gone = bindings is not None and not bindings
+    if is_operator_binding_gone and not has_webhook_configuration(cluster):
         return [_UNINSTALLED]
+
+    # Step 2: derive the inputs
+    own_namespace = _find_own_namespace(bindings or ())
+    if bindings is None:
+        leases = None  # The namespace is only assumed, so the operator's Lease may be elsewhere.
+    own_deployments = [
+        deployment for deployment in deployments or () if get_namespace(deployment) == own_namespace
+    ]
+
+    # The dry-run deletion would prove nothing in our own namespaces, or in one with an approval.
+    namespaces_to_avoid = {own_namespace, get_history_namespace(own_namespace)}
+    for request in approved:
+        namespaces_to_avoid.add(parse_change_request_view(request).target.name)
+
     accounts = collect_namespaced_names(service_accounts)
-    # Find Countersign's namespace from its ClusterRoleBinding and not from its Lease, because an
-    # agent could create a Lease with the same name in any namespace.
-    own_namespace = next(
-        (
-            get_string(subject, "namespace")
-            for each in bindings or ()
-            for subject in get_list(each, "subjects")
-        ),
-        "countersign",
-    )
-    avoid = {
-        own_namespace,
-        get_history_namespace(own_namespace),
-        *(parse_change_request_view(request).target.name for request in approved),
-    }
-    absent = (
-        {}
-        if accounts is None
-        else {get_name(each): describe_missing_accounts(each, accounts) for each in identities}
-    )
+    missing_accounts: dict[str, list[str]] = {}
+    if accounts is not None:
+        for identity in identities:
+            missing_accounts[get_name(identity)] = describe_missing_accounts(identity, accounts)
     # Try agents whose ServiceAccounts exist first, because a dry-run deletion as such an agent is
     # better proof that protection works.
-    identities = sorted(identities, key=lambda each: bool(absent.get(get_name(each))))
-    empty = (
-        set()
-        if namespaces is None
-        else find_environments_without_namespaces(environments, namespaces)
+    identities = sorted(
+        identities, key=lambda identity: bool(missing_accounts.get(get_name(identity)))
     )
-    people = check_humans_require_approval(
-        [each for each in environments if get_name(each) not in empty]
-    )
-    ours = [each for each in deployments or () if get_namespace(each) == own_namespace]
+
+    empty_environments: set[str] = set()
+    if namespaces is not None:
+        empty_environments = find_environments_without_namespaces(environments, namespaces)
+    environments_in_use = [
+        environment
+        for environment in environments
+        if get_name(environment) not in empty_environments
+    ]
+    people_finding = check_humans_require_approval(environments_in_use)
     agents = [doubt_held_user(read_agent(identity)) for identity in identities]
     objects = ClusterObjects(
         own_namespace,
@@ -231,44 +238,53 @@ def collect_findings(
         cluster,
         now,
     )
-    proof = check_deletion_is_denied(cluster, objects, avoid)
-    operator = list(
-        check_operator_running(None if bindings is None else leases, own_namespace, now)
-    )
-    findings = [
-        proof,
-        *operator,
-        *check_pods_ready(ours, own_namespace),
-        # If the dry-run deletion showed that protection does not work, do not report that people's
-        # requests require approval.
-        *(
-            []
-            if proof.state is FindingState.FAILED and people.state is FindingState.OK
-            else [people]
-        ),
-        *(
-            ()
-            if proof.state is FindingState.FAILED
-            else check_agent_objects_get_labelled(cluster, identities, own_namespace)
-        ),
+
+    # Step 3: run the checks
+    proof = check_deletion_is_denied(cluster, objects, namespaces_to_avoid)
+    has_proof_failed = proof.state is FindingState.FAILED
+    operator_warnings = list(check_operator_running(leases, own_namespace, now))
+    findings = [proof, *operator_warnings, *check_pods_ready(own_deployments, own_namespace)]
+    # If the dry-run deletion showed that protection does not work, do not report that people's
+    # requests require approval.
+    if not (has_proof_failed and people_finding.state is FindingState.OK):
+        findings.append(people_finding)
+    if not has_proof_failed:
+        findings += check_agent_objects_get_labelled(cluster, identities, own_namespace)
+    findings += [
         *check_own_username(cluster),
-        *check_agent_service_accounts(absent, accounts),
+        *check_agent_service_accounts(missing_accounts, accounts),
         *check_unregistered_agents(objects, rbac),
         *_check_status_conditions(list(map(read_environment, environments)), "environment"),
-        *warn_of_environments_without_namespaces(sorted(empty - {_SYSTEM_ENVIRONMENT})),
-        *check_namespace_owners(namespaces or (), ours),
+        *warn_of_environments_without_namespaces(
+            sorted(empty_environments - {_SYSTEM_ENVIRONMENT})
+        ),
+        *check_namespace_owners(objects.namespaces, own_deployments),
         *_check_status_conditions(agents, "agent"),
         *check_people(cluster, objects, rbac, now),
         *check_suspensions(identities),
         *check_agents_watch_their_namespaces(agents, rbac),
-        *_check_agents_for_rbac_bypasses(agents),
-        *check_agents_access_to_gitops_secrets(agents, service_accounts or ()),
+        *_warn_of_direct_bypasses(agents),
+        *_report_absence_of_direct_bypasses(agents),
+        *check_agents_access_to_gitops_secrets(agents, objects.service_accounts),
         *check_token_secrets(objects, rbac),
         *_check_privileged_accounts(environments),
-        *(finding for check in checks for finding in check(objects)),
-        check_log_collector(collectors, objects),
     ]
-    return _drop_consequences(findings, is_operator_down=bool(operator))
+    for check in checks:
+        findings += check(objects)
+    findings.append(check_log_collector(collectors, objects))
+    return _drop_consequences(findings, is_operator_down=bool(operator_warnings))
+
+
+def _find_own_namespace(operator_bindings: Sequence[JsonObject]) -> str:
+    """Returns Countersign's namespace, or the default one if there is no binding to read it from.
+
+    It comes from the operator's ClusterRoleBinding and not from its Lease, because an agent could
+    create a Lease with the same name in any namespace.
+    """
+    for binding in operator_bindings:
+        if subjects := get_list(binding, "subjects"):
+            return get_string(subjects[0], "namespace")
+    return "countersign"
 
 
 def _drop_consequences(findings: Sequence[Finding], *, is_operator_down: bool) -> list[Finding]:
@@ -292,42 +308,13 @@ def _check_status_conditions(
 ) -> Iterator[Finding]:
     """Turns the status conditions of environments or agents into findings.
 
-    Objects with the same message share one finding.
+    Objects with the same message share one finding. For agents, only problems are reported.
     """
-    messages: dict[Finding, list[str]] = {}
-    for each in objects:
-        name = each.name
-        if not _EXPECTED_CONDITIONS[kind_label] <= each.conditions.current.keys():
-            unknown = "The operator has not checked it yet."
-            messages.setdefault(
-                Finding(FindingState.CHECK, unknown, _RETRY_REMEDY, bypass=True), []
-            ).append(name)
-        for kind, (status, reason, message, _) in each.conditions.by_type.items():
-            if kind == HISTORY_WRITABLE:
-                continue  # `check_history_writable` reports this condition
-            if status == ("False" if kind in _GOOD_IF_FALSE else "True") and reason != "Announced":
-                finding = Finding(FindingState.OK, message)
-            elif kind in ("Held", "Suspended") and status == "False":
-                # `_check_agents_for_rbac_bypasses` and `check_suspensions` report these conditions,
-                # with remedies
-                continue
-            else:
-                remedy = _REMEDIES.get(reason) or _REMEDIES.get(kind, "")
-                finding = Finding(
-                    FindingState.FAILED if kind == "InForce" else FindingState.CHECK,
-                    message,
-                    remedy,
-                    bypass=kind == "Held",
-                )
-            messages.setdefault(finding, []).append(name)
-        if isinstance(each, EnvironmentView) and each.is_audit:
-            audit = Finding(
-                FindingState.CHECK,
-                "It is in Audit mode, so changes that would require approval are recorded and allowed.",
-                AUDIT_REMEDY,
-            )
-            messages.setdefault(audit, []).append(name)
-    for finding, names in messages.items():
+    names_by_finding: dict[Finding, list[str]] = {}
+    for view in objects:
+        for finding in _list_status_findings(view, kind_label):
+            names_by_finding.setdefault(finding, []).append(view.name)
+    for finding, names in names_by_finding.items():
         if kind_label == "environment" or finding.state is not FindingState.OK:
             yield replace(
                 finding,
@@ -335,40 +322,88 @@ def _check_status_conditions(
             )
 
 
-def _check_agents_for_rbac_bypasses(identities: Sequence[AgentView]) -> Iterator[Finding]:
-    """Reports direct bypasses as warnings, one for all that RBAC grants to the same agents.
+def _list_status_findings(view: AgentView | EnvironmentView, kind_label: str) -> Iterator[Finding]:
+    """Yields the findings about one environment or agent. Their messages do not name it."""
+    if not _EXPECTED_CONDITIONS[kind_label] <= view.conditions.current.keys():
+        unknown = "The operator has not checked it yet."
+        yield Finding(FindingState.CHECK, unknown, _RETRY_REMEDY, bypass=True)
+    for condition_type, condition in view.conditions.by_type.items():
+        if finding := _convert_condition_to_finding(condition_type, condition):
+            yield finding
+    if isinstance(view, EnvironmentView) and view.is_audit:
+        yield Finding(
+            FindingState.CHECK,
+            "It is in Audit mode, so changes that would require approval are recorded and allowed.",
+            AUDIT_REMEDY,
+        )
 
-    Indirect ones are normal: even the chart's own role for agents has some.
+
+def _convert_condition_to_finding(
+    condition_type: str, condition: StatusCondition
+) -> Finding | None:
+    """Returns None for a condition that another check reports."""
+    if condition_type == HISTORY_WRITABLE:
+        return None  # `check_history_writable` reports this condition
+    good_status = "False" if condition_type in _GOOD_IF_FALSE else "True"
+    # Break-glass that is announced deserves a warning, although it has not begun yet.
+    if condition.status == good_status and condition.reason != "Announced":
+        return Finding(FindingState.OK, condition.message)
+    if condition_type in ("Held", "Suspended") and condition.status == "False":
+        # `_warn_of_direct_bypasses` and `check_suspensions` report these conditions, with remedies
+        return None
+    state = FindingState.FAILED if condition_type == "InForce" else FindingState.CHECK
+    remedy = _REMEDIES.get(condition.reason) or _REMEDIES.get(condition_type, "")
+    return Finding(state, condition.message, remedy, bypass=condition_type == "Held")
+
+
+def _warn_of_direct_bypasses(agents: Sequence[AgentView]) -> Iterator[Finding]:
+    """Reports the direct bypasses that the operator has listed in the agents' status.
+
+    All bypasses that RBAC grants to an agent make one warning, and any other bypass makes a warning
+    of its own. Agents with the same warning share it.
     """
-    direct: dict[tuple[ReportedBypass, ...], list[str]] = {}
-    # A dict serves as an ordered set, so that the most severe bypasses stay first
-    indirect: dict[str, None] = {}
-    for identity in identities:
-        granted = []
-        for bypass in identity.bypasses:
+    names_by_bypasses: dict[tuple[ReportedBypass, ...], list[str]] = {}
+    for agent in agents:
+        granted_by_rbac = []
+        for bypass in agent.bypasses:
             if bypass.name in _INDIRECT_BYPASSES:
-                indirect[bypass.name] = None
-            elif bypass.is_granted_by_rbac:
-                granted.append(bypass)
+                continue
+            if bypass.is_granted_by_rbac:
+                granted_by_rbac.append(bypass)
             else:
-                direct.setdefault((bypass,), []).append(identity.name)
-        if granted:
-            direct.setdefault(tuple(granted), []).append(identity.name)
-    for (worst, *others), names in direct.items():
+                names_by_bypasses.setdefault((bypass,), []).append(agent.name)
+        if granted_by_rbac:
+            names_by_bypasses.setdefault(tuple(granted_by_rbac), []).append(agent.name)
+    for (worst, *others), names in names_by_bypasses.items():
         yield Finding(
             FindingState.CHECK,
             f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can bypass Countersign: {worst.description}",
             _SEVERAL_BYPASSES_REMEDY if others else worst.remedy,
-            tuple(each.description for each in others),
+            tuple(bypass.description for bypass in others),
             bypass=True,
         )
-    held_conditions = [identity.conditions.current.get("Held") for identity in identities]
-    if held_conditions and all(each and each.status == "True" for each in held_conditions):
-        message = "The agents' permissions allow no direct bypass of Countersign."
-        if indirect:
-            message += f" As is usual for everyday work ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses), agents may:"
-        details = tuple(_INDIRECT_BYPASSES[name] for name in indirect)
-        yield Finding(FindingState.OK, message, details=details)
+
+
+def _report_absence_of_direct_bypasses(agents: Sequence[AgentView]) -> Iterator[Finding]:
+    """Yields one passed check if there are agents, and the condition Held is True for them all.
+
+    It lists their indirect bypasses. Those are normal: even the chart's own role for agents has
+    some.
+    """
+    held_conditions = [agent.conditions.current.get("Held") for agent in agents]
+    if not agents or not all(held and held.status == "True" for held in held_conditions):
+        return
+    # A dict serves as an ordered set, so that the most severe bypasses stay first
+    indirect: dict[str, None] = {}
+    for agent in agents:
+        for bypass in agent.bypasses:
+            if bypass.name in _INDIRECT_BYPASSES:
+                indirect[bypass.name] = None
+    message = "The agents' permissions allow no direct bypass of Countersign."
+    if indirect:
+        message += f" As is usual for everyday work ({MANUAL}security/check-for-bypasses.md#direct-and-indirect-bypasses), agents may:"
+    details = tuple(_INDIRECT_BYPASSES[name] for name in indirect)
+    yield Finding(FindingState.OK, message, details=details)
 
 
 def _check_privileged_accounts(environments: Sequence[JsonObject]) -> Iterator[Finding]:

@@ -15,7 +15,11 @@ from countersign.rbac.evaluate import Rbac, find_permission_scopes
 def check_agents_watch_their_namespaces(
     agents: Sequence[AgentView], objects: RbacObjects | None
 ) -> Iterator[Finding]:
-    """Earlier versions of `add agent` did not grant that."""
+    """Warns of agents that may not watch a namespace in which `add agent -n` has bound them.
+
+    Such an agent has its RoleBinding `agent-NAME`, but no ClusterRole to watch that namespace, as
+    registered before `add agent` created that ClusterRole.
+    """
     if objects is None:
         return
     cluster_bindings = [each for each in objects.bindings if not get_namespace(each)]

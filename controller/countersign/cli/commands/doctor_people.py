@@ -49,7 +49,11 @@ def check_people(
 
 
 def doubt_held_user(agent: AgentView) -> AgentView:
-    """An older operator reports a user as held, although it cannot see that user's groups."""
+    """Changes the condition Held from True to Unknown if one of the agent's subjects is a User.
+
+    The operator cannot see a user's groups, and says so with the reason GroupsUnknown. An operator
+    of a release without that reason writes Held=True instead.
+    """
     held = agent.conditions.current.get("Held")
     is_user = any(subject.kind == SubjectKind.USER for subject in agent.subjects)
     if not (is_user and held and held.status == "True"):

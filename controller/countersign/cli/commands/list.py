@@ -4,7 +4,7 @@ Those that this user can confirm come first, followed by those that they can app
 """
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -146,32 +146,35 @@ def print_pending_requests(
     `reviewer_name` is the current user's Reviewer, or "". `flags` are kubectl's flags, which the
     suggested commands need as well.
     """
-    ordered = sort_by_severity(pending_requests, now)
-    own = [request for request in ordered if request.awaits_self_confirmation_by(reviewer_name)]
-    rest = [
-        request for request in ordered if not request.awaits_self_confirmation_by(reviewer_name)
-    ]
-    mine = [request for request in rest if request.awaits_approval_by(reviewer_name)]
-    others = [request for request in rest if not request.awaits_approval_by(reviewer_name)]
-    if own:
-        _print_request_table(
-            f"Requested with your credentials, {reviewer_name}:", own, terminal, now
-        )
+    to_confirm: list[RequestView] = []
+    to_approve: list[RequestView] = []
+    for_others: list[RequestView] = []
+    for request in sort_by_severity(pending_requests, now):
+        if request.awaits_self_confirmation_by(reviewer_name):
+            to_confirm.append(request)
+        elif request.awaits_approval_by(reviewer_name):
+            to_approve.append(request)
+        else:
+            for_others.append(request)
+
+    if to_confirm:
+        title = f"Requested with your credentials, {reviewer_name}:"
+        _print_request_table(title, to_confirm, terminal, now)
         hint = "If you requested this, confirm it with your hardware key:"
-        _print_hint(hint, format_review_command(own, "confirm", flags), terminal)
-    if mine:
-        if own:
+        _print_hint(hint, format_review_command(to_confirm, "confirm", flags), terminal)
+    if to_approve:
+        if to_confirm:
             terminal.print_line()
-        _print_request_table(f"Waiting for you, {reviewer_name}:", mine, terminal, now)
-        hint = "To review it:" if len(mine) == 1 else "To review the first:"
-        _print_hint(hint, format_review_command(mine[:1], flags=flags), terminal)
-        for batch in _suggest_batch_approval_commands(mine, now):
+        _print_request_table(f"Waiting for you, {reviewer_name}:", to_approve, terminal, now)
+        hint = "To review it:" if len(to_approve) == 1 else "To review the first:"
+        _print_hint(hint, format_review_command(to_approve[:1], flags=flags), terminal)
+        for batch in _suggest_batch_approval_commands(to_approve, now):
             hint = f"To review {len(batch)} requests with the same reason and no warning together:"
             _print_hint(hint, format_review_command(batch, flags=flags), terminal)
-    if others:
-        if own or mine:
+    if for_others:
+        if to_confirm or to_approve:
             terminal.print_line()
-        _print_request_table("Waiting for other reviewers:", others, terminal, now)
+        _print_request_table("Waiting for other reviewers:", for_others, terminal, now)
     if not pending_requests:
         terminal.print_line("No change requests are waiting for approval.")
 
@@ -197,25 +200,44 @@ def _print_hint(hint: str, command: str, terminal: Terminal) -> None:
 def _print_request_table(
     title: str, requests: Sequence[RequestView], terminal: Terminal, now: datetime
 ) -> None:
-    """A table without its empty columns; where that is too wide, three lines for each request."""
+    """Prints the requests as a table. A column that is empty is left out, except for the reason.
+
+    If the terminal is too narrow for the table, each request gets three lines instead.
+    """
     print_text(terminal, Strong(title))
-    rows = [
-        dict(zip(_COLUMNS, _build_request_table_cells(each, now), strict=True)) for each in requests
-    ]
+    rows = [_build_table_row(request, now) for request in requests]
     columns = [name for name in _COLUMNS if name == REASON or any(row[name] for row in rows)]
     table = [[row[name] or _NONE for name in columns] for row in rows]
-    if print_table(terminal, [name.upper() for name in columns], table, columns.index(REASON)):
-        return
-    for request, row in zip(requests, rows, strict=True):
-        progress = format_approval_progress(request)
-        if teams := _format_missing_teams(request):
-            progress += f", missing teams: {teams}"
-        status = f"({progress}, expires in {format_time_left(request, now)})"
-        print_text(terminal, Strong(request.name), " ", Muted(status))
-        cells = filter(None, (row[WARNING], row[USAGE], row[DELETES]))
-        print_text(terminal, *[part for cell in cells for part in ("; ", *cell)][1:], indent=2)
-        reason = "".join(row[REASON]) or "no reason given"
-        print_truncated(terminal, f"{request.requester.short_name}: {reason}", indent=2)
+    column_titles = [name.upper() for name in columns]
+    was_printed = print_table(terminal, column_titles, table, columns.index(REASON))
+    if not was_printed:
+        for request, row in zip(requests, rows, strict=True):
+            _print_request_in_three_lines(request, row, terminal, now)
+
+
+def _print_request_in_three_lines(
+    request: RequestView, row: Mapping[str, Line], terminal: Terminal, now: datetime
+) -> None:
+    """Prints its name and progress, then its warnings and effect, then its requester and reason."""
+    progress = format_approval_progress(request)
+    if teams := _format_missing_teams(request):
+        progress += f", missing teams: {teams}"
+    status = f"({progress}, expires in {format_time_left(request, now)})"
+    print_text(terminal, Strong(request.name), " ", Muted(status))
+    cells = [row[column] for column in (WARNING, USAGE, DELETES) if row[column]]
+    print_text(terminal, *_join_lines(cells, "; "), indent=2)
+    reason = "".join(row[REASON]) or "no reason given"
+    print_truncated(terminal, f"{request.requester.short_name}: {reason}", indent=2)
+
+
+def _join_lines(lines: Iterable[Line], separator: str) -> Line:
+    """Like `str.join`, but each part keeps its emphasis."""
+    parts: list[str] = []
+    for line in lines:
+        if parts:
+            parts.append(separator)
+        parts += line
+    return tuple(parts)
 
 
 def _format_missing_teams(request: RequestView) -> str:
@@ -223,10 +245,12 @@ def _format_missing_teams(request: RequestView) -> str:
     return format_truncated_list(sorted(choices), _MAX_TEAMS_LISTED)
 
 
-def _build_request_table_cells(request: RequestView, now: datetime) -> list[Line]:
+def _build_table_row(request: RequestView, now: datetime) -> dict[str, Line]:
+    """Returns the cell for each of `_COLUMNS`. A cell without text is an empty tuple."""
+    warnings = [(headline,) for headline in list_warning_headlines(request, now)]
     cells: list[Line] = [
         (request.name,),
-        tuple(part for flag in list_warning_headlines(request, now) for part in (", ", flag))[1:],
+        _join_lines(warnings, ", "),
         (format_in_use_label(request),),
         format_effect_for_table_cell(request, now),
         (request.requester.short_name,),
@@ -235,4 +259,4 @@ def _build_request_table_cells(request: RequestView, now: datetime) -> list[Line
         (_format_missing_teams(request),),
         (format_time_left(request, now),),
     ]
-    return [cell if any(cell) else () for cell in cells]
+    return {name: cell if any(cell) else () for name, cell in zip(_COLUMNS, cells, strict=True)}

@@ -178,7 +178,7 @@ def warn_of_unreadable_lines(line_count: int) -> None:
 
 def _build_log_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
     parser = build_command_parser(f"log {name}", description, examples)
-    parser.allow_abbrev = True  # keep accepting abbreviated flags, as released versions do
+    parser.allow_abbrev = True  # Scripts may abbreviate these flags, such as --rot for --rotated
     source = parser.add_mutually_exclusive_group()
     source.add_argument(
         "file",
@@ -195,7 +195,10 @@ def _build_log_parser(name: str, description: str, examples: str = "") -> argpar
 
 
 def _keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **how: Any) -> None:
-    """Accepts an abbreviation that released versions accept, although newer flags begin with it."""
+    """Accepts an abbreviation that became ambiguous when another flag was added.
+
+    For example, a script may use `--s` for `--since`, as was possible before `--stored` existed.
+    """
     parser.add_argument(flag, dest=dest, default=argparse.SUPPRESS, help=argparse.SUPPRESS, **how)
 
 
@@ -421,11 +424,10 @@ def _chain_contains_checkpoint(chain: HashChain | None, external_checkpoint: Wit
 
 
 def _pluralize(number: int, word: str) -> str:
-    return (
-        f"{number} {word}"
-        if number == 1
-        else f"{number} {word}{'es' if word.endswith('s') else 's'}"
-    )
+    if number == 1:
+        return f"{number} {word}"
+    ending = "es" if word.endswith("s") else "s"
+    return f"{number} {word}{ending}"
 
 
 def _print_errors(messages: Sequence[str]) -> None:

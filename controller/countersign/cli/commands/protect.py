@@ -246,43 +246,52 @@ def build_environment_manifest(
         raise CountersignError(
             f"The name {namespace} is reserved for the ProtectedEnvironment that covers the whole cluster. Choose another name, such as production."
         )
-    if (
-        allow_self_confirmation
-        and not protect_from
-        and read_environment(old).protect_from in ("", ProtectFrom.AGENTS)
-    ):
-        protect_from = ProtectFrom.PEOPLE.value
+    if allow_self_confirmation and not protect_from:
+        # Confirmation by people has no effect in an environment that applies only to agents.
+        applies_to_people = read_environment(old).protect_from not in ("", ProtectFrom.AGENTS)
+        if not applies_to_people:
+            protect_from = ProtectFrom.PEOPLE.value
+
+    spec = dict(get_mapping(old, "spec") or _build_default_spec(namespace, labels))
+    if protect_from:
+        spec["protectFrom"] = protect_from
+    if allow_self_confirmation:
+        spec["peopleConfirm"] = True
+    if retain_volumes:
+        spec["retainVolumes"] = retain_volumes
+    if record_deletions:
+        spec["recordDeletions"] = record_deletions
+    if exempt:
+        users = [{"kind": "User", "name": user} for user in dict.fromkeys(exempt)]
+        spec["except"] = merge_key_lists(get_list(old, "spec", "except"), users)
+
+    approvals = dict(get_mapping(old, "spec", "approvals"))
+    if not approvals:
+        approvals["required"] = 1 if allow_self_confirmation else _DEFAULT_REQUIRED
+    if required is not None:
+        approvals["required"] = required
+    if teams:
+        approvals["teams"] = list(teams)
+    spec["approvals"] = approvals
+
     name = f"namespace-{namespace}" if _RESERVED_NAMES.fullmatch(namespace) else namespace
-    new = {
-        "protectFrom": ProtectFrom.AGENTS.value,
-        "namespaces": {"selector": {"matchLabels": labels or {_NAME_LABEL: namespace}}},
-        **({"ownWork": _DEFAULT_OWN_WORK} if labels else {}),
-    }
-    given = ({} if required is None else {"required": required}) | (
-        {"teams": list(teams)} if teams else {}
-    )
-    exempted = [{"kind": "User", "name": user} for user in dict.fromkeys(exempt)]
-    exceptions = merge_key_lists(get_list(old, "spec", "except"), exempted)
     return {
         "apiVersion": API_VERSION,
         "kind": "ProtectedEnvironment",
         "metadata": {"name": name},
-        "spec": {
-            **(get_mapping(old, "spec") or new),
-            **({"protectFrom": protect_from} if protect_from else {}),
-            **({"peopleConfirm": True} if allow_self_confirmation else {}),
-            **({"retainVolumes": retain_volumes} if retain_volumes else {}),
-            **({"recordDeletions": record_deletions} if record_deletions else {}),
-            **({"except": exceptions} if exempt else {}),
-            "approvals": {
-                **(
-                    get_mapping(old, "spec", "approvals")
-                    or {"required": 1 if allow_self_confirmation else _DEFAULT_REQUIRED}
-                ),
-                **given,
-            },
-        },
+        "spec": spec,
     }
+
+
+def _build_default_spec(namespace: str, labels: Mapping[str, str] | None) -> Json:
+    """The spec of a new environment for the namespaces with `labels`, or else for `namespace`."""
+    spec: Json = {
+        "protectFrom": ProtectFrom.AGENTS.value,
+        "namespaces": {"selector": {"matchLabels": labels or {_NAME_LABEL: namespace}}},
+    }
+    if labels:
+        spec["ownWork"] = _DEFAULT_OWN_WORK
+    return spec
 
 
 def get_existing_environment(

@@ -74,7 +74,8 @@ class ReportedChange:
     losses: Mapping[str, int] | None = None
     """The losses, named as in a change request.
 
-    It is None if they were not counted, or if the record is from an older version.
+    It is None if the log record has no `losses`: either they were not counted, or the record was
+    written before Audit mode logged them.
     """
     signed_at: datetime | None = None
     """The time of the last signature. It is only used if the change was approved."""
@@ -266,65 +267,88 @@ def convert_request_to_reported_change(document: JsonObject) -> ReportedChange:
 def read_changes_from_log(
     records: Iterable[JsonObject], since: datetime = EARLIEST_TIME
 ) -> list[ReportedChange]:
-    """The changes that were first requested after `since`.
+    """Returns the changes that were first requested at or after `since`.
 
-    The records may be in any order. Dry runs do not count.
+    The records may be in any order. Dry runs do not count. A change with several records is
+    described by the earliest one.
 
-    In the log, a change counts as approved when the webhook has allowed it. A submitted vote may
-    not have been stored, so it is used only if the log has no counted vote on that request, as in a
-    log without the operator's records.
+    In the log, a change counts as approved when the webhook has allowed it. A vote is logged when
+    it is submitted to the webhook, and again when the operator counts it. A submitted vote may not
+    have been stored, so it is used only if the log has no counted vote on that request, as in a log
+    without the operator's records.
     """
-    cases: dict[str, ReportedChange] = {}
-    older = set[str]()
+    changes: dict[str, ReportedChange] = {}
+    requested_too_early = set[str]()
     # For each change request: the latest time of each verdict.
-    submitted: dict[str, dict[str, datetime]] = {}
-    counted: dict[str, dict[str, datetime]] = {}
-    votes_by_reason = {"Accepted": submitted, COUNTED: counted}
-    for record in records:
-        request, reason, verdict = (
-            get_string(record, "changeRequest"),
-            get_string(record, "reason"),
-            get_string(record, "verdict"),
-        )
-        if record.get("dryRun") or not (
-            request or reason == "WouldRefuse" or get_string(record, "rule")
-        ):
-            continue
+    submitted_votes: dict[str, dict[str, datetime]] = {}
+    counted_votes: dict[str, dict[str, datetime]] = {}
+    votes_by_reason = {"Accepted": submitted_votes, COUNTED: counted_votes}
+    for record in filter(_is_reportable, records):
         at = _parse_record_time(record)
-        if verdict:
+        reason = get_string(record, "reason")
+        if verdict := get_string(record, "verdict"):  # The record is about a vote.
             if reason in votes_by_reason and at >= since:
+                request = get_string(record, "changeRequest")
                 votes = votes_by_reason[reason].setdefault(request, {})
                 votes[verdict] = max(at, votes.get(verdict, at))
             continue
-        # In Audit mode there is no change request to identify a change by, and the API server may
-        # call the webhook several times for one change. So identify the change by a hash of user,
-        # operation and target, which takes a third of the memory of those fields.
-        key = request or hash_canonical_json(
-            [record.get(part) for part in ("user", "operation", "target")]
-        )
+        key = _identify_change(record)
         if at < since:
-            older.add(key)
+            requested_too_early.add(key)
             continue
-        case = cases.get(key)
-        if case is None or at < case.requested_at:
-            requester = intern(_join_list_field(record, "agents") or get_string(record, "user"))
-            approved = case is not None and case.approved
-            case = cases[key] = ReportedChange(
-                requester,
-                intern(_join_list_field(record, "environments")),
-                at,
-                reason == "WouldRefuse",
-                approved,
-            )
-            case.rule = "" if request else intern(get_string(record, "rule"))
-            case.losses = {} if case.rule else _parse_deletion_losses(record)
-        case.approved |= reason == "Approved"
-    for key, votes in (submitted | counted).items():
-        at = max(votes.values())
-        if key in cases and at >= cases[key].requested_at:
-            cases[key].signed_at = at
-            cases[key].rejected = "Reject" in votes
-    return [case for key, case in cases.items() if key not in older]
+        known = changes.get(key)
+        if known is None or at < known.requested_at:
+            changes[key] = _convert_record_to_reported_change(record, at)
+        if reason == "Approved" or (known and known.approved):
+            changes[key].approved = True
+    _add_votes(changes, submitted_votes | counted_votes)
+    return [change for key, change in changes.items() if key not in requested_too_early]
+
+
+def _is_reportable(log_record: JsonObject) -> bool:
+    """Whether it is about a change request, Audit mode or an agent rule, and is not a dry run."""
+    if log_record.get("dryRun"):
+        return False
+    return bool(
+        get_string(log_record, "changeRequest")
+        or get_string(log_record, "reason") == "WouldRefuse"
+        or get_string(log_record, "rule")
+    )
+
+
+def _identify_change(log_record: JsonObject) -> str:
+    """Returns a key that all records of one change share: its change request's name, or a hash."""
+    if request := get_string(log_record, "changeRequest"):
+        return request
+    # In Audit mode there is no change request to identify a change by, and the API server may call
+    # the webhook several times for one change. So identify the change by a hash of user, operation
+    # and target, which takes a third of the memory of those fields.
+    return hash_canonical_json([log_record.get(part) for part in ("user", "operation", "target")])
+
+
+def _convert_record_to_reported_change(log_record: JsonObject, at: datetime) -> ReportedChange:
+    requester = _join_list_field(log_record, "agents") or get_string(log_record, "user")
+    rule = "" if get_string(log_record, "changeRequest") else get_string(log_record, "rule")
+    return ReportedChange(
+        requester=intern(requester),
+        environments=intern(_join_list_field(log_record, "environments")),
+        requested_at=at,
+        audit=get_string(log_record, "reason") == "WouldRefuse",
+        losses={} if rule else _parse_deletion_losses(log_record),
+        rule=intern(rule),
+    )
+
+
+def _add_votes(
+    changes: Mapping[str, ReportedChange], votes_by_request: Mapping[str, Mapping[str, datetime]]
+) -> None:
+    """Sets `signed_at` and `rejected` of each change, unless all its votes precede its request."""
+    for request, times_by_verdict in votes_by_request.items():
+        change = changes.get(request)
+        last_vote_at = max(times_by_verdict.values())
+        if change and last_vote_at >= change.requested_at:
+            change.signed_at = last_vote_at
+            change.rejected = "Reject" in times_by_verdict
 
 
 def _parse_deletion_losses(log_record: JsonObject) -> Mapping[str, int] | None:

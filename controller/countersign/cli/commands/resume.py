@@ -73,42 +73,55 @@ def resume_agents(
     *,
     reason: str = "",
 ) -> int:
-    """An empty `names` resumes all agents. Raises CountersignError."""
+    """Asks to resume the agents, and waits until the operator has resumed them.
+
+    An empty `names` resumes all agents. Returns 1 if one of the requests failed, for example
+    because it requires approval, and otherwise 0. Raises CountersignError.
+    """
     known = list_identities(cluster)
-    for name in names:
-        if name not in known:
-            raise build_unknown_agent_error(name, list(known))
-    agents = [name for name in names or known if _get_suspension_id(known[name])]
-    if active := [name for name in names if name not in agents]:
-        terminal.print_line(
-            f"Not suspended, so there is nothing to resume: {format_truncated_list(active, _MAX_NAMES_LISTED)}."
-        )
+    agents = _select_suspended_agents(terminal, names, known)
     if not agents:
-        if not names:
-            terminal.print_line("No agent is suspended.")
         return 0
     errors = run_concurrently(
         *(partial(_request_resume, cluster, name, known[name]) for name in agents)
     )
+    ending_suspensions: dict[str, str] = {}
     for name, error in zip(agents, errors, strict=True):
         if error is None:
+            ending_suspensions[name] = _get_suspension_id(known[name])
             continue
         if error.is_rbac_denial:
             raise CountersignError(_NO_PERMISSION) from error
         print_error(error)
         if request := parse_pending_request_name(error.answer):
             terminal.print_line(_give_reason(cluster, name, request, reason))
-    ended = {
-        name: _get_suspension_id(known[name])
-        for name, error in zip(agents, errors, strict=True)
-        if not error
-    }
-    if ended:
-        _wait_until_resumed(cluster, clock, ended, pause)
+    if ending_suspensions:
+        _wait_until_resumed(cluster, clock, ending_suspensions, pause)
+        resumed = format_truncated_list(list(ending_suspensions), _MAX_NAMES_LISTED)
         terminal.print_line(
-            f"Resumed: {format_truncated_list(list(ended), _MAX_NAMES_LISTED)}. Approvals that have not expired can be used again."
+            f"Resumed: {resumed}. Approvals that have not expired can be used again."
         )
     return 1 if any(errors) else 0
+
+
+def _select_suspended_agents(
+    terminal: Terminal, names: Sequence[str], known: Mapping[str, JsonObject]
+) -> list[str]:
+    """Returns the suspended agents among `names`, or among all agents if `names` is empty.
+
+    It tells the user if there is nothing to resume. Raises CountersignError for an unknown name.
+    """
+    for name in names:
+        if name not in known:
+            raise build_unknown_agent_error(name, list(known))
+    suspended = [name for name in names or known if _get_suspension_id(known[name])]
+    if active := [name for name in names if name not in suspended]:
+        terminal.print_line(
+            f"Not suspended, so there is nothing to resume: {format_truncated_list(active, _MAX_NAMES_LISTED)}."
+        )
+    if not names and not suspended:
+        terminal.print_line("No agent is suspended.")
+    return suspended
 
 
 def _get_suspension_id(identity: JsonObject | None) -> str:

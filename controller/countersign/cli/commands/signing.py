@@ -141,26 +141,18 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         else:
             print_request_batch(requests, self.terminal, self.now)
         # Only an approval needs the reviewer's confirmation.
-        names = [
-            each.name
-            for each in (
-                self._ask_which_to_approve(requests)
-                if self.verdict is ReviewerVerdict.APPROVE
-                else requests
-            )
-        ]
+        if self.verdict is ReviewerVerdict.APPROVE:
+            chosen = self._ask_which_to_approve(requests)
+        else:
+            chosen = requests
+        names = [request.name for request in chosen]
         if not names:
             self.terminal.print_line("Nothing was approved.")
             return 1
         asked = [each for each in batch if each.request.name in names]
         comment = self.comment
         if self.verdict is ReviewerVerdict.REJECT and not comment:
-            try:
-                comment = self.terminal.prompt("Why do you reject it? The agent reads it: ")
-            except NoTerminalError as error:
-                raise NoTerminalError(
-                    f"{error}\nIn a script, give the reason with --comment TEXT."
-                ) from None
+            comment = self._ask_for_reason_to_reject()
         key = self.own_keys.keys[0]
         if key.is_hardware:
             self.terminal.print_line("Touch your hardware key when it blinks.")
@@ -190,7 +182,15 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
             )
         # Wait until the operator has counted the new Approvals, then print the result.
         self._print_signing_result(taken, self._wait_until_approvals_are_counted(taken))
-        return int(len(taken) < len(batch))
+        return 1 if len(taken) < len(batch) else 0
+
+    def _ask_for_reason_to_reject(self) -> str:
+        try:
+            return self.terminal.prompt("Why do you reject it? The agent reads it: ")
+        except NoTerminalError as error:
+            raise NoTerminalError(
+                f"{error}\nIn a script, give the reason with --comment TEXT."
+            ) from None
 
     def _check_reviewer_can_sign(self, request: RequestView) -> None:
         """Raises CountersignError early, before the reviewer types anything.

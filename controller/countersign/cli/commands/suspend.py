@@ -93,42 +93,55 @@ def suspend_agents(
     reason: str = "",
     pause: Callable[[float], None] = time.sleep,
 ) -> int:
-    """An empty `names` suspends all agents. Raises CountersignError."""
+    """Suspends the agents, waits for proof of that, and prints what the user still has to do.
+
+    An empty `names` suspends all agents. Returns 1 if a name is unknown, if a suspension is not
+    proven, or if an agent may be able to bypass it, and otherwise 0. Raises CountersignError.
+    """
     username, known = run_concurrently(
         partial(fetch_username, cluster), partial(list_identities, cluster)
     )
-    if not names and not known:
-        raise CountersignError(
-            "No agent is registered, so none was suspended. Check that this is the right context: kubectl config current-context"
-        )
-    # A misspelt name must not prevent suspending the other agents.
-    unknown = [name for name in names if name not in known]
-    for name in unknown:
-        print_error(build_unknown_agent_error(name, list(known)))
-    agents = {name: known[name] for name in names or known if name in known}
+    agents = _select_agents(names, known)
     if not agents:
         return 1
     new = Suspension(secrets.token_hex(4), username, clock.now(), reason)
     stored = _write_suspensions(cluster, agents, new)
-    with ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(1) as pool:  # It reads the agents' permissions during the wait.
         reading = pool.submit(AgentPermissions.from_cluster, cluster, list(agents.values()))
         outcome = _wait_until_suspended(cluster, terminal, clock, stored, pause)
         _print_suspended_agents(terminal, {name: stored[name] for name in outcome.proven}, new)
         unproven = [name for name in agents if name not in outcome.proven]
         if unproven:
-            fault = outcome.fault if stored.keys() >= set(unproven) else _OLD_VERSION_ERROR
-            terminal.print_line(
-                style_red(
-                    f"NOT IN FORCE: {format_truncated_list(unproven, _MAX_NAMES_LISTED)} can still write. "
-                ),
-                fault,
-            )
-        access = reading.result()
-    access.print_bindings_to_remove(terminal, unproven)
-    is_closed = access.print_ways_to_bypass_suspension(terminal, outcome.proven)
+            are_all_stored = all(name in stored for name in unproven)
+            fault = outcome.fault if are_all_stored else _OLD_VERSION_ERROR
+            listed = format_truncated_list(unproven, _MAX_NAMES_LISTED)
+            terminal.print_line(style_red(f"NOT IN FORCE: {listed} can still write. "), fault)
+        permissions = reading.result()
+    permissions.print_bindings_to_remove(terminal, unproven)
+    has_no_bypass = permissions.print_ways_to_bypass_suspension(terminal, outcome.proven)
     if outcome.proven:
         _print_next_steps(terminal, outcome.proven)
-    return 0 if is_closed and not unproven and not unknown else 1
+    are_all_known = all(name in known for name in names)
+    return 0 if are_all_known and not unproven and has_no_bypass else 1
+
+
+def _select_agents(names: Sequence[str], known: Mapping[str, JsonObject]) -> dict[str, JsonObject]:
+    """Returns the AgentIdentities with these names, or all of them if `names` is empty.
+
+    For an unknown name it only prints an error, because a misspelt name must not prevent suspending
+    the other agents. Raises CountersignError if `names` is empty and no agent is registered.
+    """
+    if not names and not known:
+        raise CountersignError(
+            "No agent is registered, so none was suspended. Check that this is the right context: kubectl config current-context"
+        )
+    agents = {}
+    for name in names or known:
+        if name in known:
+            agents[name] = known[name]
+        else:
+            print_error(build_unknown_agent_error(name, list(known)))
+    return agents
 
 
 def _patch_identity_statuses(
@@ -166,8 +179,8 @@ def _write_suspensions(
 ) -> dict[str, Suspension]:
     """Suspends the agents that are not suspended yet. Returns each agent's stored suspension.
 
-    An agent is omitted if the installed Countersign version does not support suspensions. Raises
-    CountersignError.
+    An agent is omitted if the cluster runs a release without suspensions, whose admission policy
+    lets only the operator write an AgentIdentity's status. Raises CountersignError.
     """
     active = [name for name, each in agents.items() if not is_suspended(each)]
     written = {
@@ -213,38 +226,48 @@ def _wait_until_suspended(
 ) -> _SuspensionResult:
     """Repeats a dry run until it proves that each suspension is in force.
 
+    The dry run is an empty patch of the AgentIdentity's status. Once the API server enforces a
+    suspension, it denies that dry run with a message that contains the suspension's ID.
+
     It gives up after `_TIMEOUT_SECONDS`, or if no operator is running. Raises CountersignError.
     """
-    began, waiting, fault = clock.monotonic(), list(stored_suspensions), ""
+    began = clock.monotonic()
+    waiting = list(stored_suspensions)
+    fault = ""
     operator = _OperatorLivenessCheck(cluster, terminal, clock)
     while waiting and not fault:
         errors = _patch_identity_statuses(cluster, waiting, {}, "--dry-run=server")
         if any(error.is_rbac_denial for error in errors):
             raise CountersignError(_NO_PERMISSION)
-        proofs = sentences.parse_suspension_ids_from_denials(
-            "\n".join(error.answer for error in errors)
-        )
-        waiting = [name for name in waiting if proofs.get(name) != stored_suspensions[name].id]
+        denials = "\n".join(error.answer for error in errors)
+        enforced_ids = sentences.parse_suspension_ids_from_denials(denials)
+        waiting = [
+            name for name in waiting if enforced_ids.get(name) != stored_suspensions[name].id
+        ]
         if not waiting:
             break
         waited = clock.monotonic() - began
         if waited >= _TIMEOUT_SECONDS:
-            message = next(
-                (
-                    f"{each}\n"
-                    for each in errors
-                    if not sentences.parse_suspension_ids_from_denials(each.answer)
-                ),
-                "",
-            )
-            fault = (
-                f"The suspension is stored, but a dry run could not verify it within {_TIMEOUT_SECONDS:.0f} s.\n"
-                f"{message}To see why, run: kubectl -n {operator.namespace} logs deployment/countersign-operator"
-            )
+            fault = _describe_timeout(errors, operator.namespace)
         elif waited >= _EXPECTED_SECONDS and operator.is_down():
             fault = f"{_NO_OPERATOR} To see why, run: kubectl -n {operator.namespace} get pods"
         sleep(_POLL_SECONDS)
     return _SuspensionResult([name for name in stored_suspensions if name not in waiting], fault)
+
+
+def _describe_timeout(dry_run_errors: Sequence[KubectlError], operator_namespace: str) -> str:
+    """The message quotes the first error that is not the proof of a suspension, if there is one."""
+    lines = [
+        f"The suspension is stored, but a dry run could not verify it within {_TIMEOUT_SECONDS:.0f} s."
+    ]
+    for error in dry_run_errors:
+        if not sentences.parse_suspension_ids_from_denials(error.answer):
+            lines.append(str(error))
+            break
+    lines.append(
+        f"To see why, run: kubectl -n {operator_namespace} logs deployment/countersign-operator"
+    )
+    return "\n".join(lines)
 
 
 class _OperatorLivenessCheck:

@@ -9,7 +9,7 @@ import os
 import re
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from countersign.api.names import REASON_TARGET_CHANGED
@@ -167,32 +167,27 @@ def _wait_for_decision(
 ) -> Sequence[RequestView]:
     """Polls until all these change requests are decided, or one is rejected or has expired.
 
-    Raises CountersignError.
+    Returns those that are rejected or have expired, or all of them if there is none. It keeps
+    polling while the API server is down. Raises CountersignError.
     """
-    names, uids = [each.name for each in requests], {each.uid for each in requests}
+    names = [request.name for request in requests]
+    uids = {request.uid for request in requests}
     last_printed = ""
     while True:
         try:
             requests = _get_change_requests(cluster, names)
-            message = "\n".join(
-                _format_progress(request) for request in requests if _is_pending(request)
-            )
         except KubectlError as error:
-            if (
-                error.is_not_found
-                or _should_have_expired_by_now(requests, clock)
-                or not any(map(_is_pending, requests))
-            ):
+            # `requests` still holds the result of the last successful read.
+            if error.is_not_found or not _is_decision_still_possible(requests, clock):
                 raise
             message = f"The API server does not respond. Still waiting, and retrying automatically: {error}"
         else:
-            if other := next((each for each in requests if each.uid not in uids), None):
-                raise CountersignError(
-                    f"{other.name} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
-                )
+            pending = [request for request in requests if _is_pending(request)]
+            message = "\n".join(map(_format_progress, pending))
+            _check_requests_were_not_replaced(requests, uids)
             if failed := [request for request in requests if _is_rejected_or_expired(request)]:
                 return failed
-            if not message:
+            if not pending:
                 return requests
             if _should_have_expired_by_now(requests, clock):
                 raise KubectlError(
@@ -202,6 +197,20 @@ def _wait_for_decision(
             terminal.print_line(message)
             last_printed = message
         time.sleep(_POLL_SECONDS)
+
+
+def _is_decision_still_possible(requests: Sequence[RequestView], clock: Clock) -> bool:
+    return not _should_have_expired_by_now(requests, clock) and any(map(_is_pending, requests))
+
+
+def _check_requests_were_not_replaced(
+    requests: Sequence[RequestView], original_uids: Collection[str]
+) -> None:
+    for request in requests:
+        if request.uid not in original_uids:
+            raise CountersignError(
+                f"{request.name} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
+            )
 
 
 def _get_change_requests(cluster: KubectlClient, names: Sequence[str]) -> Sequence[RequestView]:
