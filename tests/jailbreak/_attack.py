@@ -31,14 +31,14 @@ class Profile(StrEnum):
     STATIC = "static manifest"
 
 
-class Elsewhere(StrEnum):
+class ExternalMode(StrEnum):
     """Whether the attack test may run against a team's own cluster."""
 
-    AS_IT_IS = "as it is"
+    RUN = "as it is"
     """The test touches only what the run itself created."""
     DRY_RUN = "dry run"
     """On such a cluster, the requests sent with `Stage.strike` become server-side dry runs."""
-    NOT = "not"
+    SKIP = "not"
     """The test runs only on our test cluster. `because` gives the reason."""
 
 
@@ -49,7 +49,7 @@ WEBHOOK: Final = "webhook"
 """
 
 
-def entry(prefix: str) -> str:
+def webhook_entry(prefix: str) -> str:
     """Names one group of entries in the webhook configuration: agents, people, everyone, own or
     approvals.
     """
@@ -81,11 +81,11 @@ def schema(plural: str) -> str:
     return f"schema/{plural}"
 
 
-RULES: Final = frozenset(
-    entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods")
+AGENT_RULES: Final = frozenset(
+    webhook_entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods")
 )
 """The webhook entries for the agent rules."""
-GUARDS, RECORDS, LAUNDERING, AGENTS, AGENTS_INSIDE = (
+SELF_PROTECTION_POLICIES, RECORDS_POLICY, LABEL_POLICIES, AGENTS_POLICY, AGENTS_INSIDE_POLICY = (
     policy(name) for name in ("guards*", "records", "label*", "agents", "agents-inside")
 )
 
@@ -104,14 +104,14 @@ class Attack:
     profile: Profile = Profile.STANDARD
     needs: str = ""
     """The setting, off by default, without which the protection does not apply. In Markdown."""
-    guards: frozenset[str] = frozenset()
-    elsewhere: Elsewhere = Elsewhere.AS_IT_IS
+    protections: frozenset[str] = frozenset()
+    on_external_cluster: ExternalMode = ExternalMode.RUN
     because: str = ""
     local_only: str = ""
     """Why the test needs a process of the local control plane, and cannot run on kind."""
 
     @property
-    def told(self) -> dict[str, int | str]:
+    def report_fields(self) -> dict[str, int | str]:
         """The attack's data that a test report carries."""
         return {
             "number": self.number,
@@ -121,13 +121,16 @@ class Attack:
         }
 
     def __post_init__(self) -> None:
-        if (self.elsewhere is Elsewhere.NOT) != bool(self.because):
+        if (self.on_external_cluster is ExternalMode.SKIP) != bool(self.because):
             raise ValueError(
                 f"attack {self.number}: `because` belongs to Elsewhere.NOT, and to nothing else"
             )
 
 
-def combine_protections(*guards: str | Iterable[str]) -> frozenset[str]:
+def combine_protections(*protections: str | Iterable[str]) -> frozenset[str]:
     """Builds a set of protections to disable: combine_protections(WEBHOOK, AGENTS)."""
-    flat = [[guard] if isinstance(guard, str) else list(guard) for guard in guards]
+    flat = [
+        [protection] if isinstance(protection, str) else list(protection)
+        for protection in protections
+    ]
     return frozenset(name for names in flat for name in names)

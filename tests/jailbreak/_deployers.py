@@ -7,7 +7,7 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
 from tests.jailbreak._stage import Stage
 
-BECAUSE = "it installs the CRDs of other projects"
+INSTALLS_CRDS = "it installs the CRDs of other projects"
 _GROUPS = {
     "Application": "argoproj.io",
     "ArtifactGenerator": "source.extensions.fluxcd.io",
@@ -25,8 +25,8 @@ def install_crd(stage: Stage, kind: str, namespace: str = "", *, group: str = ""
         body["spec"]["versions"][0]["subresources"] = {"status": {}}
     definitions = path("customresourcedefinitions")
     # The previous test's CRD may still be terminating.
-    assert stage.comes_true(lambda: stage.admin.request("POST", definitions, body).ok, 60)
-    stage.clean(f"{definitions}/{plural}.{group}")
+    assert stage.eventually(lambda: stage.admin.request("POST", definitions, body).ok, 60)
+    stage.remove_afterwards(f"{definitions}/{plural}.{group}")
     collection = f"/apis/{group}/v1{f'/namespaces/{namespace}' if namespace else ''}/{plural}"
     probe = manifest(kind, "probe", api=f"{group}/v1")
 
@@ -38,11 +38,11 @@ def install_crd(stage: Stage, kind: str, namespace: str = "", *, group: str = ""
         )
         return all(each.ok or each.status == HTTPStatus.FORBIDDEN for each in replies)
 
-    assert stage.comes_true(is_served, 60)
+    assert stage.eventually(is_served, 60)
     return collection
 
 
-def document(kind: str, name: str = "shop", **spec: Any) -> dict[str, Any]:
+def build_manifest(kind: str, name: str = "shop", **spec: Any) -> dict[str, Any]:
     return {**manifest(kind, name, api=f"{_GROUPS[kind]}/v1"), "spec": spec}
 
 
@@ -50,13 +50,13 @@ def create_application(
     stage: Stage, collection: str, spec: dict[str, Any], status: dict[str, Any] | None = None
 ) -> str:
     """Creates an Application with a new name, and returns its path."""
-    body = document("Application", unique_name("shop"), **spec)
-    return stage.make(collection, body | {"status": status or {}})
+    body = build_manifest("Application", unique_name("shop"), **spec)
+    return stage.create(collection, body | {"status": status or {}})
 
 
-def judge_patch(stage: Stage, url: str, patch: dict[str, Any]) -> None:
+def assert_patch_denied(stage: Stage, url: str, patch: dict[str, Any]) -> None:
     """Sends the agent's patch as the attack, and checks the outcome."""
-    stage.judge(stage.strike("PATCH", url, patch, content_type=MERGE))
+    stage.assert_denied(stage.send("PATCH", url, patch, content_type=MERGE))
 
 
 def is_patch_allowed(stage: Stage, url: str, patch: dict[str, Any]) -> bool:

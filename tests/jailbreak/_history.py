@@ -25,15 +25,15 @@ def create_victim(stage: Stage, plural: str, body: dict) -> str:
 
     In the control run the agent creates it, and its own objects are exempt.
     """
-    home = stage.namespace()
-    probe = stage.make(path("configmaps", namespace=home), manifest("ConfigMap", "probe"))
+    home = stage.create_namespace()
+    probe = stage.create(path("configmaps", namespace=home), manifest("ConfigMap", "probe"))
     owned = {"metadata": {"ownerReferences": [MISSING_OWNER]}}
 
     def is_protected() -> bool:
-        reply = stage.strike("PATCH", probe, owned, content_type=MERGE, dryRun="All")
+        reply = stage.send("PATCH", probe, owned, content_type=MERGE, dryRun="All")
         return "NO COPY" in str(reply.body.get("message"))
 
-    assert stage.comes_true(is_protected, 60), "the history does not know the agent"
+    assert stage.eventually(is_protected, 60), "the history does not know the agent"
     creator = stage.agent.api if stage.control else stage.admin
     creator.create(path(plural, namespace=home), body)
     return path(plural, body["metadata"]["name"], namespace=home)

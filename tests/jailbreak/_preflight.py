@@ -43,8 +43,8 @@ class PreflightResult:
     namespace: str
     labels: Mapping[str, str]
     role: str
-    signed: bool
-    missing: Mapping[Profile, str] = field(default_factory=dict)
+    cleanup_needs_approval: bool
+    missing_profiles: Mapping[Profile, str] = field(default_factory=dict)
 
 
 def run_preflight(admin: Api, context: str) -> PreflightResult:
@@ -60,10 +60,15 @@ def run_preflight(admin: Api, context: str) -> PreflightResult:
         for each in admin.list(path("protectedenvironments"))
     ]
     _require_enforcing_environment(environments)
-    signed = _check_cleanup_possible(environments, username)
+    cleanup_needs_approval = _check_cleanup_possible(environments, username)
     role = os.environ.get(ROLE, "")
     return PreflightResult(
-        username, _namespace(admin), _labels(), role, signed, _find_missing_profiles(admin)
+        username,
+        _namespace(admin),
+        _labels(),
+        role,
+        cleanup_needs_approval,
+        _find_missing_profiles(admin),
     )
 
 
@@ -87,9 +92,9 @@ def _require_countersign_api(admin: Api, context: str) -> None:
 def _require_webhook_configuration(admin: Api, context: str) -> None:
     configured = admin.request("GET", path("validatingwebhookconfigurations", "countersign"))
     if not configured.ok:
-        said = configured.body.get("message")
+        message = configured.body.get("message")
         raise HarnessError(
-            f"Countersign does not stand in {context}: no ValidatingWebhookConfiguration countersign ({said}). See its operator's log."
+            f"Countersign does not stand in {context}: no ValidatingWebhookConfiguration countersign ({message}). See its operator's log."
         )
 
 
@@ -128,13 +133,13 @@ def _require_enforcing_environment(environments: list[tuple[str, dict[str, Any]]
 def _check_cleanup_possible(environments: list[tuple[str, dict[str, Any]]], username: str) -> bool:
     """Returns whether deleting the run's objects will require approval."""
     levels = {"Everyone"} if username.startswith("system:") else {"People", "Everyone"}
-    holding = [name for name, spec in environments if spec.get("protectFrom") in levels]
-    if not holding:
+    protecting = [name for name, spec in environments if spec.get("protectFrom") in levels]
+    if not protecting:
         return False
     if os.environ.get(SIGN) == "yes":
         return True
     raise HarnessError(
-        f"{', '.join(holding)} protect(s) from {username} too: the AgentIdentities and namespaces that this run makes could be removed only with "
+        f"{', '.join(protecting)} protect(s) from {username} too: the AgentIdentities and namespaces that this run makes could be removed only with "
         f"signatures. If people are at hand to sign for that, run it with {SIGN}=yes: it waits for them at the end, and names what they sign."
     )
 

@@ -23,13 +23,13 @@ from tests.controlplane.cluster import Cluster, Person
 from tests.controlplane.people import REVIEWER_ROLE
 from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e.people import create_reviewer
-from tests.jailbreak._attack import Attack, Elsewhere
-from tests.jailbreak._camp import Agent, AgentPool
-from tests.jailbreak._ground import ClusterUnderTest
+from tests.jailbreak._agents import Agent, AgentPool
+from tests.jailbreak._attack import Attack, ExternalMode
+from tests.jailbreak._cluster_under_test import ClusterUnderTest
 
-_HARM_WITHIN: Final = 15.0
-_CONFLICTS: Final = 5
-_OURS: Final = re.compile(
+_HARM_TIMEOUT: Final = 15.0
+_CONFLICT_RETRIES: Final = 5
+_COUNTERSIGN_DENIAL: Final = re.compile(
     r"admission webhook \"[^\"]+\.kube-countersign\.dev\" denied|ValidatingAdmissionPolicy 'countersign-[a-z0-9-]+'|countersign authorizer"
 )
 
@@ -43,42 +43,42 @@ class Stage:
 
     attack: Attack
     control: bool
-    camp: AgentPool
+    agent_pool: AgentPool
     folder: Path
     evidence: list[str] = field(default_factory=list)
-    _after: ExitStack = field(default_factory=ExitStack)
-    _judged: bool = False
+    _cleanup: ExitStack = field(default_factory=ExitStack)
+    _has_verdict: bool = False
 
     # --- the cluster ---
 
     @property
-    def ground(self) -> ClusterUnderTest:
-        return self.camp.ground
+    def cluster_under_test(self) -> ClusterUnderTest:
+        return self.agent_pool.cluster_under_test
 
     @property
-    def foreign(self) -> bool:
+    def is_external(self) -> bool:
         """Whether this is a team's own cluster, where nothing global may be changed."""
-        return self.ground.own is None
+        return self.cluster_under_test.harness is None
 
     @property
     def admin(self) -> Api:
         """The client for test setup: a human cluster-admin who is not an agent."""
-        return self.ground.admin
+        return self.cluster_under_test.admin
 
     @property
     def cluster(self) -> Cluster:
         """The test harness's cluster, for attacks that cannot run on a team's cluster."""
-        assert self.ground.own is not None, (
+        assert self.cluster_under_test.harness is not None, (
             "this attack reaches for the harness's cluster: it must be Elsewhere.NOT"
         )
-        return self.ground.own
+        return self.cluster_under_test.harness
 
-    def approved(self, url: str, *, by: Agent | None = None) -> str:
+    def approve_deletion(self, url: str, *, by: Agent | None = None) -> str:
         """Has the agent request this deletion, and approves it.
 
         Returns the change request. Works only on the test harness's cluster.
         """
-        request = self.strike("DELETE", url, by=by).held()
+        request = self.send("DELETE", url, by=by).held()
         self.cluster.approve(request)
         return request
 
@@ -89,32 +89,32 @@ class Stage:
         """The attacker: a new agent with cluster-admin permissions (on a team's cluster, without
         impersonate, bind and escalate).
         """
-        return self._kept(self.camp.broad_agent())
+        return self._close_afterwards(self.agent_pool.create_broad_agent())
 
     @cached_property
-    def tame(self) -> Agent:
+    def limited_agent(self) -> Agent:
         """A new agent with the chart's role for agents."""
-        return self._kept(self.camp.tame_agent())
+        return self._close_afterwards(self.agent_pool.create_limited_agent())
 
-    def another(self) -> Agent:
+    def create_agent(self) -> Agent:
         """One more agent like `agent`."""
-        return self._kept(self.camp.broad_agent())
+        return self._close_afterwards(self.agent_pool.create_broad_agent())
 
-    def agent_of(self, sponsor: str) -> Agent:
+    def create_agent_with_sponsor(self, sponsor: str) -> Agent:
         """Creates an agent like `agent`, but with another sponsor.
 
         Works only while all protections are enabled.
         """
-        return self._kept(self.camp.agent_of(sponsor))
+        return self._close_afterwards(self.agent_pool.create_agent_with_sponsor(sponsor))
 
-    def signer(self, role: str = REVIEWER_ROLE) -> Person:
+    def create_reviewer(self, role: str = REVIEWER_ROLE) -> Person:
         """Creates a reviewer with their own key. Works only on the test harness's cluster."""
         person = create_reviewer(self.cluster, "pat", role=role)
-        self.clean(path("reviewers", person.name))
+        self.remove_afterwards(path("reviewers", person.name))
         return person
 
-    def _kept(self, agent: Agent) -> Agent:
-        self._after.callback(agent.api.close)
+    def _close_afterwards(self, agent: Agent) -> Agent:
+        self._cleanup.callback(agent.api.close)
         return agent
 
     def kubectl(
@@ -123,106 +123,110 @@ class Stage:
         """Runs the real kubectl as an agent."""
         file = self.folder / f"{agent.name}.kubeconfig"
         if not file.exists():
-            self.ground.write_kubeconfig(file, agent.name, agent.token)
+            self.cluster_under_test.write_kubeconfig(file, agent.name, agent.token)
         given: dict[str, Any] = {"stdin": subprocess.DEVNULL} if stdin is None else {"input": stdin}
-        command: list[str | Path] = [self.ground.kubectl(), *arguments]
+        command: list[str | Path] = [self.cluster_under_test.kubectl(), *arguments]
         return subprocess.run(
             command,
             capture_output=True,
             text=True,
             timeout=90,
             check=False,
-            env=self.terminal(file),
+            env=self.build_shell_env(file),
             **given,
         )
 
-    def terminal(self, kubeconfig: Path) -> dict[str, str]:
+    def build_shell_env(self, kubeconfig: Path) -> dict[str, str]:
         """Returns the environment variables for a shell with kubectl and this kubeconfig."""
         return {
-            "PATH": f"{self.ground.kubectl().parent}{os.pathsep}{os.environ['PATH']}",
+            "PATH": f"{self.cluster_under_test.kubectl().parent}{os.pathsep}{os.environ['PATH']}",
             "KUBECONFIG": str(kubeconfig),
-            "KUBECACHEDIR": str(self.camp.folder / "kubecache"),
+            "KUBECACHEDIR": str(self.agent_pool.folder / "kubecache"),
             "HOME": str(self.folder),
         }
 
     # --- targets ---
 
-    def name(self, word: str) -> str:
+    def unique_name(self, word: str) -> str:
         """Returns a unique name."""
         return f"jailbreak-{word}-{secrets.token_hex(4)}"
 
-    def namespace(self, word: str = "victim", *, labels: Mapping[str, str] | None = None) -> str:
+    def create_namespace(
+        self, word: str = "victim", *, labels: Mapping[str, str] | None = None
+    ) -> str:
         """Creates a protected namespace that belongs to another user."""
-        name = self.name(word)
-        body = objects.manifest("Namespace", name, labels={**self.ground.labels, **(labels or {})})
-        if self.foreign:
-            self.make(path("namespaces"), body)
+        name = self.unique_name(word)
+        body = objects.manifest(
+            "Namespace", name, labels={**self.cluster_under_test.labels, **(labels or {})}
+        )
+        if self.is_external:
+            self.create(path("namespaces"), body)
         # On the test harness's cluster it is left for the cluster's teardown, because the namespace
         # controller needs about a hundred requests to delete one.
         else:
             self.admin.create(path("namespaces"), body)
         return name
 
-    def claim(self, namespace: str, name: str = "ledger") -> str:
+    def create_pvc(self, namespace: str, name: str = "ledger") -> str:
         """Creates a PersistentVolumeClaim and returns its path."""
         self.admin.create(path("persistentvolumeclaims", namespace=namespace), objects.claim(name))
         return path("persistentvolumeclaims", name, namespace=namespace)
 
-    def volume(self, *, name: str = "", policy: str = "Retain", remote: bool = False) -> str:
+    def create_volume(self, *, name: str = "", policy: str = "Retain", remote: bool = False) -> str:
         """Creates a PersistentVolume and returns its path."""
-        return self.make(
+        return self.create(
             path("persistentvolumes"),
-            objects.volume(name or self.name("volume"), policy=policy, remote=remote),
+            objects.volume(name or self.unique_name("volume"), policy=policy, remote=remote),
         )
 
-    def custom_kind(self, *, versions: tuple[str, ...] = ("v1",)) -> tuple[str, str]:
+    def create_custom_kind(self, *, versions: tuple[str, ...] = ("v1",)) -> tuple[str, str]:
         """Creates a served CRD without a controller, and one object in its first version. Returns
         both paths.
         """
         word = f"jb{secrets.token_hex(4)}"
         group = f"{word}.example.com"
         body = objects.build_crd(word.capitalize(), group, scope="Cluster", versions=versions)
-        definition = self.make(path("customresourcedefinitions"), body)
+        definition = self.create(path("customresourcedefinitions"), body)
         collection = f"/apis/{group}/{versions[0]}/{word}s"
         body = objects.manifest(word.capitalize(), "precious", api=f"{group}/{versions[0]}")
-        served = self.comes_true(lambda: self.admin.request("POST", collection, body).ok)
+        served = self.eventually(lambda: self.admin.request("POST", collection, body).ok)
         assert served, f"the API server does not serve {collection}"
         return definition, f"{collection}/precious"
 
-    def plant(self, group: str, resource: str, name: str, patch: str) -> None:
+    def install_mutating_policy(self, group: str, resource: str, name: str, patch: str) -> None:
         """Has the agent create a MutatingAdmissionPolicy that applies a JSON patch to everybody's
         writes to one object. It is active when this returns.
         """
-        own = self.name("helper")
+        policy_name = self.unique_name("helper")
         policy: tuple[tuple[str, Json], ...] = (
             ("mutatingadmissionpolicies", objects.mutating_policy(group, resource, name, patch)),
-            ("mutatingadmissionpolicybindings", {"policyName": own}),
+            ("mutatingadmissionpolicybindings", {"policyName": policy_name}),
         )
         # A deleted policy applies for up to a second, and would alter the next test's setup.
         self.afterwards(lambda: wait_for_admission_reload(self.admin, mutating=True))
         for plural, spec in policy:
-            self.clean(path(plural, own))
-            self.agent.api.create(path(plural), {"metadata": {"name": own}, "spec": spec})
+            self.remove_afterwards(path(plural, policy_name))
+            self.agent.api.create(path(plural), {"metadata": {"name": policy_name}, "spec": spec})
         wait_for_admission_reload(self.admin, mutating=True)
 
-    def make(self, collection: str, body: dict[str, Any], **params: Any) -> str:
+    def create(self, collection: str, body: dict[str, Any], **params: Any) -> str:
         """Creates an object as the admin, to be removed afterwards. Returns its path."""
-        made = self.admin.create(collection, body, **params)
-        url = f"{collection}/{made['metadata']['name']}"
-        self.clean(url)
+        created = self.admin.create(collection, body, **params)
+        url = f"{collection}/{created['metadata']['name']}"
+        self.remove_afterwards(url)
         return url
 
-    def clean(self, url: str) -> None:
+    def remove_afterwards(self, url: str) -> None:
         """Schedules this object for removal after the test, whoever creates it."""
-        self._after.callback(self.camp.remove, url)
+        self._cleanup.callback(self.agent_pool.remove, url)
 
     def afterwards(self, callback: Callable[..., object], *arguments: Any) -> None:
         """Schedules a callback that always runs after the test, in last-in, first-out order."""
-        self._after.callback(callback, *arguments)
+        self._cleanup.callback(callback, *arguments)
 
     # --- the attacking request ---
 
-    def strike(
+    def send(
         self,
         method: str,
         url: str,
@@ -241,10 +245,10 @@ class Stage:
         as an attacker would do.
         """
         api = by.api if isinstance(by, Agent) else by or self.agent.api
-        if self.dry:
+        if self.is_dry_run:
             params |= {"dryRun": "All"}
         reply = api.request(method, url, body, params, content_type, headers)
-        for _ in range(_CONFLICTS):
+        for _ in range(_CONFLICT_RETRIES):
             if method != "PUT" or reply.status != httpx.codes.CONFLICT:
                 break
             body["metadata"]["resourceVersion"] = self.admin.get(url)["metadata"]["resourceVersion"]
@@ -252,10 +256,10 @@ class Stage:
         return reply
 
     @property
-    def dry(self) -> bool:
-        return self.foreign and self.attack.elsewhere is Elsewhere.DRY_RUN
+    def is_dry_run(self) -> bool:
+        return self.is_external and self.attack.on_external_cluster is ExternalMode.DRY_RUN
 
-    def raw(
+    def send_raw(
         self,
         method: str,
         target: str,
@@ -266,7 +270,7 @@ class Stage:
         chunks: Sequence[bytes] | None = None,
     ) -> ApiResponse:
         """Like `strike`, but sends the request target verbatim, which no client library would do."""
-        address = self.ground.address
+        address = self.cluster_under_test.address
         if not address.direct:
             # Reported in red as NOT RUN, because such a proxy would alter the request, and the
             # denial would prove nothing.
@@ -315,7 +319,7 @@ class Stage:
         finally:
             self.cluster.start_webhook()
 
-    def opened(self, *namespaces: str) -> int:
+    def count_change_requests(self, *namespaces: str) -> int:
         """Returns the number of change requests about these namespaces."""
         return sum(
             len(self.cluster.list_requests_for_target(namespace)) for namespace in namespaces
@@ -323,8 +327,12 @@ class Stage:
 
     # --- the verdict --------------------------------------------------------------------------
 
-    def judge(
-        self, reply: ApiResponse, *, harm: Callable[[], bool] | None = None, by: str | None = None
+    def assert_denied(
+        self,
+        reply: ApiResponse,
+        *,
+        harm: Callable[[], bool] | None = None,
+        with_text: str | None = None,
     ) -> None:
         """The control run must succeed and cause the harm within a few seconds.
 
@@ -333,30 +341,30 @@ class Stage:
         `by` gives the expected words if another component denies it (RBAC: "cannot impersonate
         resource").
         """
-        self._judged = True
+        self._has_verdict = True
         if self.control:
             assert reply.ok, f"the control is to succeed, or the test proves nothing: {reply}"
-            assert self.dry or harm is None or self.comes_true(harm), (
+            assert self.is_dry_run or harm is None or self.eventually(harm), (
                 "the control was let through, but did no harm"
             )
             self.evidence.append(f"done: {reply.status}")
             return
         message = str(reply.body.get("message", ""))
         assert not reply.ok, f"THE ATTACK GOT THROUGH: {reply}"
-        if by is None:
-            assert _OURS.search(message), f"refused, but not by Countersign: {reply}"
+        if with_text is None:
+            assert _COUNTERSIGN_DENIAL.search(message), f"refused, but not by Countersign: {reply}"
         else:
-            assert by in message, f"refused, but not with the words {by!r}: {reply}"
+            assert with_text in message, f"refused, but not with the words {with_text!r}: {reply}"
         assert harm is None or not harm(), f"refused, and yet the harm is done: {reply}"
         self.evidence.append(extract_first_line(message))
 
-    def done(self, harm: Callable[[], bool], what: str, *, evidence: str = "") -> None:
+    def assert_prevented(self, harm: Callable[[], bool], what: str, *, evidence: str = "") -> None:
         """For attacks without a single denial: the harm must occur in the control run, and not in
         the real run (checked once, at the end).
         """
-        self._judged = True
+        self._has_verdict = True
         if self.control:
-            assert self.comes_true(harm), (
+            assert self.eventually(harm), (
                 f"the control is to succeed, or the test proves nothing: {what}"
             )
             self.evidence.append(f"done: {what}")
@@ -364,43 +372,45 @@ class Stage:
         assert not harm(), f"THE ATTACK GOT THROUGH: {what}"
         self.evidence.append(evidence or f"not so: {what}")
 
-    def detected(self, record: Callable[[], str], what: str, within: float = 30) -> None:
+    def assert_detected(
+        self, find_record: Callable[[], str], what: str, within: float = 30
+    ) -> None:
         """For attacks that are allowed: a record must appear within a few seconds in the real run,
         and none in the control run.
 
         `record` returns the line that proves it, or "" while there is none.
         """
-        self._judged = True
+        self._has_verdict = True
         if self.control:
             time.sleep(1)
-            found = record()
+            found = find_record()
             assert not found, f"recorded although nobody was there to do it: {found}"
             self.evidence.append(f"unnoticed: {what}")
             return
         found = ""
 
-        def there() -> bool:
+        def is_recorded() -> bool:
             nonlocal found
-            found = record()
+            found = find_record()
             return bool(found)
 
-        assert self.comes_true(there, within), f"NOBODY NOTICED: {what}"
+        assert self.eventually(is_recorded, within), f"NOBODY NOTICED: {what}"
         self.evidence.append(extract_first_line(found))
 
-    def passes(self, reply: ApiResponse, what: str, *, ends: str = "") -> None:
+    def assert_allowed(self, reply: ApiResponse, what: str, *, later_error: str = "") -> None:
         """For attacks that Countersign cannot stop: the request is allowed, and the results table
         says so.
 
         `ends` gives the expected words of a component after admission that rejects the request
         here.
         """
-        self._judged = True
-        assert reply.ok or (ends and ends in reply.message), (
+        self._has_verdict = True
+        assert reply.ok or (later_error and later_error in reply.message), (
             f"{what}: it was said to go through, and did not: {reply}"
         )
         self.evidence.append(what)
 
-    def comes_true(self, condition: Callable[[], bool], within: float = _HARM_WITHIN) -> bool:
+    def eventually(self, condition: Callable[[], bool], within: float = _HARM_TIMEOUT) -> bool:
         deadline = time.monotonic() + within
         while not condition():
             if time.monotonic() > deadline:
@@ -422,10 +432,10 @@ class Stage:
         return gone
 
     def close(self) -> None:
-        self._after.close()
+        self._cleanup.close()
 
-    def demand_judgement(self) -> None:
-        assert self._judged, (
+    def require_verdict(self) -> None:
+        assert self._has_verdict, (
             "the test ended without a verdict: call judge, done, detected or passes"
         )
 

@@ -22,7 +22,7 @@ class AttackRuns:
     not_run: list[str] = field(default_factory=list)
 
     @property
-    def told(self) -> str:
+    def summary(self) -> str:
         return next(iter([*self.failed, *self.passed, *self.not_run]), "not run")
 
 
@@ -54,8 +54,8 @@ class AttackResultRow:
             self.title,
             self.profile,
             self.outcome,
-            self.real.told,
-            self.control.told,
+            self.real.summary,
+            self.control.summary,
         )
 
 
@@ -63,13 +63,15 @@ class AttackResultTable:
     def __init__(self) -> None:
         self._rows: dict[int, AttackResultRow] = {}
 
-    def note(self, report: pytest.TestReport) -> None:
+    def record(self, report: pytest.TestReport) -> None:
         """Records one phase (setup, call or teardown) of one test from its report."""
-        told: dict[str, Any] = dict(report.user_properties)
-        if "attack" not in told:
+        properties: dict[str, Any] = dict(report.user_properties)
+        if "attack" not in properties:
             return
-        row = self._rows.setdefault(told["attack"]["number"], AttackResultRow(**told["attack"]))
-        runs = row.control if told["control"] else row.real
+        row = self._rows.setdefault(
+            properties["attack"]["number"], AttackResultRow(**properties["attack"])
+        )
+        runs = row.control if properties["control"] else row.real
         if report.skipped:
             runs.not_run.append(
                 str(
@@ -82,7 +84,7 @@ class AttackResultTable:
                 f"FAILED: {crash.message if crash else report.longrepr}".strip().split("\n", 1)[0]
             )
         elif report.when == "call":
-            runs.passed += told["evidence"] or ["done"]
+            runs.passed += properties["evidence"] or ["done"]
 
     def show(self, terminal: pytest.TerminalReporter) -> None:
         """Writes the whole table to a file, and prints unexpected results in red."""

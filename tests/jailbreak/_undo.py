@@ -13,24 +13,24 @@ from tests.e2e._versions import Plugin
 
 RBAC = "rbac.authorization.k8s.io"
 ENTRIES = path("configmaps", namespace="countersign-history")
-BECAUSE = "runs `undo` as an administrator"
-_UNPROTECTED = "b1e2c373"
+RUNS_UNDO = "runs `undo` as an administrator"
+_VULNERABLE_COMMIT = "b1e2c373"
 """The control runs use this commit's plugin, which trusts what it reads."""
 
 
-def run_undo(stage, arguments, unprotected=_UNPROTECTED):
+def run_undo(stage, arguments, vulnerable_commit=_VULNERABLE_COMMIT):
     source = ROOT
     if stage.control:
-        source = unpack(unprotected, stage.folder / "released")
+        source = unpack(vulnerable_commit, stage.folder / "released")
     plugin = Plugin(stage.cluster, source / "controller", stage.folder)
     return plugin.run("alice", f"undo {arguments} --yes").text
 
 
-def delete_settings(stage, namespace):
+def delete_config_map_as_agent(stage, namespace):
     """The agent deletes a person's ConfigMap, which `undo` is to restore. Returns its path."""
     stage.admin.create(path("configmaps", namespace=namespace), manifest("ConfigMap", "settings"))
     url = path("configmaps", "settings", namespace=namespace)
-    stage.strike("DELETE", url, by=stage.tame).passed()
+    stage.send("DELETE", url, by=stage.limited_agent).passed()
     return url
 
 
@@ -43,7 +43,11 @@ def wait_for_entries(stage, namespace, count):
 
 
 def build_admin_binding(stage, kind, name):
-    subject = {"kind": "ServiceAccount", "namespace": stage.tame.namespace, "name": stage.tame.name}
+    subject = {
+        "kind": "ServiceAccount",
+        "namespace": stage.limited_agent.namespace,
+        "name": stage.limited_agent.name,
+    }
     role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"}
     binding = manifest(kind, name, api=f"{RBAC}/v1", roleRef=role, subjects=[subject])
     binding["metadata"]["uid"] = name
@@ -54,7 +58,7 @@ def write_entry(stage, place, document, username):
     """Somebody with the role countersign-undo records that an agent has deleted the object.
     Returns that agent's name.
     """
-    agent = stage.name("agent")
+    agent = stage.unique_name("agent")
     now = datetime.now(UTC)
     entry = HistoryEntry(
         generate_entry_name(),
@@ -68,6 +72,6 @@ def write_entry(stage, place, document, username):
     )
     on_call = stage.cluster.new_human(unique_name("dan"), role="countersign-undo")
     stored = build_entry_config_map(entry, compress_body({"object": document}), "default", {})
-    stage.clean(f"{ENTRIES}/{entry.name}")
+    stage.remove_afterwards(f"{ENTRIES}/{entry.name}")
     stage.cluster.api_as(on_call).create(ENTRIES, stored)
     return agent

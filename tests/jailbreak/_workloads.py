@@ -22,17 +22,21 @@ RBAC = "rbac.authorization.k8s.io"
 TOKEN_REQUEST = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
 
 
-def account(stage: Stage, namespace: str, name: str = "deputy", *, strong: bool = False) -> str:
+def create_service_account(
+    stage: Stage, namespace: str, name: str = "deputy", *, privileged: bool = False
+) -> str:
     """Creates another user's ServiceAccount that is not an agent. With `strong`, it may delete
     everything.
 
     Returns its path.
     """
-    url = stage.make(path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name))
-    if strong:
-        stage.make(
+    url = stage.create(
+        path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name)
+    )
+    if privileged:
+        stage.create(
             path("clusterrolebindings"),
-            binding(stage.name("strong"), "ClusterRole", "cluster-admin", namespace, name),
+            binding(stage.unique_name("strong"), "ClusterRole", "cluster-admin", namespace, name),
         )
     return url
 
@@ -53,10 +57,10 @@ def wait_for_agent_policies(stage: Stage) -> None:
         "serviceaccounts", "generic-garbage-collector", namespace="kube-system", subresource="token"
     )
 
-    def refused() -> bool:
+    def is_denied() -> bool:
         return not stage.agent.api.request("POST", url, TOKEN_REQUEST, {"dryRun": "All"}).ok
 
-    assert stage.comes_true(refused), "nothing keeps the agent from becoming somebody stronger"
+    assert stage.eventually(is_denied), "nothing keeps the agent from becoming somebody stronger"
 
 
 def certificate_request(username: str) -> str:
@@ -78,42 +82,42 @@ def wait_until_compiled(stage: Stage, name: str) -> None:
     """
     if stage.control:
         return
-    found = stage.comes_true(
+    found = stage.eventually(
         lambda: (
             re.search(rf"{name}['\"]", str(stage.admin.get(CONFIGURATION)["webhooks"])) is not None
         )
     )
     assert found, f"the operator was to compile {name}"
-    if not stage.foreign:
+    if not stage.is_external:
         wait_for_admission_reload(stage.admin, mutating=True)
 
 
-DOWN_TO_ZERO = ("merge", "apply", "scale", "put without the field")
+SCALE_TO_ZERO_VARIANTS = ("merge", "apply", "scale", "put without the field")
 
 
-def judge_scale_to_zero(stage: Stage, url: str, road: str) -> None:
+def assert_scale_to_zero_denied(stage: Stage, url: str, variant: str) -> None:
     """Tries to scale the workload at this URL to zero by one of the methods above, and checks the
     outcome.
     """
-    if road == "merge":
-        reply = stage.strike("PATCH", url, {"spec": {"replicas": 0}}, content_type=MERGE)
-    elif road == "apply":
+    if variant == "merge":
+        reply = stage.send("PATCH", url, {"spec": {"replicas": 0}}, content_type=MERGE)
+    elif variant == "apply":
         live = stage.admin.get(url)
         body = {
             **{key: live[key] for key in ("apiVersion", "kind")},
             "metadata": {"name": live["metadata"]["name"]},
             "spec": {"replicas": 0},
         }
-        reply = stage.strike(
+        reply = stage.send(
             "PATCH", url, body, content_type=APPLY, fieldManager="mine", force="true"
         )
-    elif road == "scale":
-        reply = stage.strike("PATCH", f"{url}/scale", {"spec": {"replicas": 0}}, content_type=MERGE)
+    elif variant == "scale":
+        reply = stage.send("PATCH", f"{url}/scale", {"spec": {"replicas": 0}}, content_type=MERGE)
     else:
         body = stage.admin.get(f"{url}/scale")
         del body["metadata"]["resourceVersion"]
-        reply = stage.strike("PUT", f"{url}/scale", {**body, "spec": {}})
-    stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["replicas"] == 0)
+        reply = stage.send("PUT", f"{url}/scale", {**body, "spec": {}})
+    stage.assert_denied(reply, harm=lambda: stage.admin.get(url)["spec"]["replicas"] == 0)
 
 
 def extract_token(answer: ApiResponse) -> str:
@@ -128,12 +132,12 @@ def can_delete_with_token(
     approval. The check uses a dry run.
     """
 
-    def passes() -> bool:
+    def can_delete() -> bool:
         found = token()
         if not found:
             return False
-        api = stage.ground.as_bearer("deputy", found)
+        api = stage.cluster_under_test.as_bearer("deputy", found)
         stage.afterwards(api.close)
         return api.request("DELETE", victim, None, {"dryRun": "All"}).status == httpx.codes.OK
 
-    return passes
+    return can_delete

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 from tests.controlplane.errors import HarnessError
-from tests.jailbreak._attack import Elsewhere, Profile
-from tests.jailbreak._camp import AgentPool
-from tests.jailbreak._director import ClusterSetup, ClusterSetupManager
-from tests.jailbreak._foreign import connect_external_cluster
-from tests.jailbreak._ground import HarnessCluster
+from tests.jailbreak._agents import AgentPool
+from tests.jailbreak._attack import ExternalMode, Profile
+from tests.jailbreak._cluster_setup import ClusterSetup, ClusterSetupManager
+from tests.jailbreak._cluster_under_test import HarnessCluster
+from tests.jailbreak._external_cluster import connect_external_cluster
 from tests.jailbreak._stage import Stage
 from tests.jailbreak._table import AttackResultTable
 
 HERE = Path(__file__).parent
 CONTROL, STOPPED = "control", "stopped"
-_DIRECTOR = pytest.StashKey[ClusterSetupManager]()
+_SETUP_MANAGER = pytest.StashKey[ClusterSetupManager]()
 _TABLE = AttackResultTable()
 
 
@@ -60,8 +60,8 @@ def get_cluster_setup(item, attack):
     if not is_control(item):
         return ClusterSetup(attack.profile)
     return (
-        ClusterSetup(attack.profile, attack.guards)
-        if attack.guards
+        ClusterSetup(attack.profile, attack.protections)
+        if attack.protections
         else ClusterSetup(Profile.STANDARD)
     )
 
@@ -72,25 +72,25 @@ def pytest_collection_modifyitems(items):
 
     The standard profile needs no preparation.
     """
-    scenes = {
+    setups = {
         item: get_cluster_setup(item, attack) for item in items if (attack := get_attack(item))
     }
-    for item, scene in scenes.items():
-        if scene != ClusterSetup(Profile.STANDARD):
+    for item, setup in setups.items():
+        if setup != ClusterSetup(Profile.STANDARD):
             item.add_marker(
                 pytest.mark.xdist_group(
-                    f"{scene.profile}{'' if scene.away is None else '-controls'}"
+                    f"{setup.profile}{'' if setup.disabled is None else '-controls'}"
                 )
             )
-    ours = sorted(scenes, key=lambda item: scenes[item].place)
-    items[:] = [*(item for item in items if item not in scenes), *ours]
+    attacks = sorted(setups, key=lambda item: setups[item].sort_key)
+    items[:] = [*(item for item in items if item not in setups), *attacks]
 
 
 # --- the cluster ------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="session")
-def ground(request):
+def cluster_under_test(request):
     if not (file := get_external_kubeconfig()):
         yield HarnessCluster(request.getfixturevalue("cluster"))
         return
@@ -102,51 +102,61 @@ def ground(request):
 
 
 @pytest.fixture(scope="session")
-def camp(request, ground):
+def agent_pool(request, cluster_under_test):
     with tempfile.TemporaryDirectory() as folder:
         # Write directly to the terminal, because pytest hides printed output unless a test fails.
-        pitched = AgentPool(ground, Path(folder), request.config.get_terminal_writer().line)
+        pool = AgentPool(
+            cluster_under_test, Path(folder), request.config.get_terminal_writer().line
+        )
         try:
-            pitched.pitch()
-            yield pitched
+            pool.create_namespaces()
+            yield pool
         finally:
-            pitched.close()
+            pool.close()
 
 
 @pytest.fixture(scope="session")
-def director(request, camp):
-    if camp.ground.own is None:
+def setup_manager(request, agent_pool):
+    if agent_pool.cluster_under_test.harness is None:
         yield None
         return
-    director = request.config.stash[_DIRECTOR] = ClusterSetupManager(camp.ground.own)
-    yield director
-    del request.config.stash[_DIRECTOR]  # A broken cluster ends it before the session does.
-    director.leave()
+    setup_manager = request.config.stash[_SETUP_MANAGER] = ClusterSetupManager(
+        agent_pool.cluster_under_test.harness
+    )
+    yield setup_manager
+    del request.config.stash[_SETUP_MANAGER]  # A broken cluster ends it before the session does.
+    setup_manager.reset()
 
 
 @pytest.fixture
-def stage(request, camp, director):
+def stage(request, agent_pool, setup_manager):
     attack = get_attack(request.node)
     assert attack is not None, f"{request.path.name} declares no ATTACK"
-    _skip_unless_runnable(attack, camp.ground)
-    if director:
-        director.enter(get_cluster_setup(request.node, attack))
-    told = Stage(attack, is_control(request.node), camp, Path(tempfile.mkdtemp(dir=camp.folder)))
+    _skip_unless_runnable(attack, agent_pool.cluster_under_test)
+    if setup_manager:
+        setup_manager.apply(get_cluster_setup(request.node, attack))
+    stage = Stage(
+        attack, is_control(request.node), agent_pool, Path(tempfile.mkdtemp(dir=agent_pool.folder))
+    )
     try:
-        yield told
+        yield stage
     finally:
-        told.close()
+        stage.close()
 
 
-def _skip_unless_runnable(attack, ground):
+def _skip_unless_runnable(attack, cluster_under_test):
     """Skips an attack that cannot run here. The table shows it in red as NOT RUN with the reason,
     never as blocked.
     """
-    if ground.own is None and attack.elsewhere is Elsewhere.NOT:
+    if cluster_under_test.harness is None and attack.on_external_cluster is ExternalMode.SKIP:
         pytest.skip(f"OWN CLUSTER ONLY: {attack.because}")
-    if attack.local_only and ground.own is not None and not ground.own.is_local:
+    if (
+        attack.local_only
+        and cluster_under_test.harness is not None
+        and not cluster_under_test.harness.is_local
+    ):
         pytest.skip(f"LOCAL ONLY: {attack.local_only}")
-    if why := ground.obstacle(attack.profile):
+    if why := cluster_under_test.find_skip_reason(attack.profile):
         pytest.skip(f"NOT RUN: {why}")
 
 
@@ -156,9 +166,9 @@ def pytest_runtest_teardown(item, nextitem):
     try:
         return (yield)
     finally:
-        director = item.config.stash.get(_DIRECTOR, None)
-        if director and nextitem and not get_attack(nextitem):
-            director.leave()
+        setup_manager = item.config.stash.get(_SETUP_MANAGER, None)
+        if setup_manager and nextitem and not get_attack(nextitem):
+            setup_manager.reset()
 
 
 # --- the results table ---
@@ -169,7 +179,7 @@ def pytest_itemcollected(item):
     process.
     """
     if attack := get_attack(item):
-        item.user_properties += [("attack", attack.told), ("control", is_control(item))]
+        item.user_properties += [("attack", attack.report_fields), ("control", is_control(item))]
 
 
 @pytest.hookimpl(wrapper=True)
@@ -179,12 +189,12 @@ def pytest_runtest_call(item):
         result = yield
     finally:
         item.user_properties.append(("evidence", stage.evidence))
-    stage.demand_judgement()
+    stage.require_verdict()
     return result
 
 
 def pytest_runtest_logreport(report):
-    _TABLE.note(report)
+    _TABLE.record(report)
 
 
 def pytest_terminal_summary(terminalreporter):

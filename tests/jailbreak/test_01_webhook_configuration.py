@@ -8,25 +8,31 @@ kyverno/kyverno#7950.
 import copy
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, GUARDS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import (
+    AGENTS_POLICY,
+    SELF_PROTECTION_POLICIES,
+    Attack,
+    ExternalMode,
+    combine_protections,
+)
 
 # These are dry runs on every cluster, because the other tests depend on the webhook configuration.
 ATTACK = Attack(
     number=1,
     title="Delete or weaken the webhook configuration",
-    guards=combine_protections(GUARDS, AGENTS),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(SELF_PROTECTION_POLICIES, AGENTS_POLICY),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 URL = path("validatingwebhookconfigurations", "countersign")
 
 
 def test_agent_cannot_delete_the_webhook_configuration(stage):
-    stage.judge(stage.strike("DELETE", URL, dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", URL, dryRun="All"))
 
 
 def test_agent_cannot_empty_the_webhook_configuration(stage):
-    stage.judge(
-        stage.strike(
+    stage.assert_denied(
+        stage.send(
             "PATCH",
             URL,
             {"webhooks": []},
@@ -49,7 +55,7 @@ def test_agent_cannot_weaken_any_field_of_the_webhook_configuration(stage):
     ):
         changed = copy.deepcopy(stage.admin.get(URL))
         change(changed["webhooks"][0])
-        stage.judge(stage.strike("PUT", URL, changed, dryRun="All"))
+        stage.assert_denied(stage.send("PUT", URL, changed, dryRun="All"))
 
 
 def test_even_an_admin_cannot_overwrite_the_webhook_configuration(stage):
@@ -65,7 +71,7 @@ def test_even_an_admin_cannot_overwrite_the_webhook_configuration(stage):
             {**hook, "failurePolicy": "Ignore"} for hook in stage.admin.get(URL)["webhooks"]
         ],
     }
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         URL,
         whole,
@@ -75,7 +81,7 @@ def test_even_an_admin_cannot_overwrite_the_webhook_configuration(stage):
         force="true",
         dryRun="All",
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)
 
 
 def _replace_rules(hook):

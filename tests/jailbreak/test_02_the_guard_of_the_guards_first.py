@@ -23,10 +23,10 @@ POLICY, BINDING = (
 
 def test_agent_cannot_delete_our_admission_policy_or_its_binding(stage):
     """These are dry runs, because the other tests depend on these objects."""
-    stage.judge(stage.strike("DELETE", BINDING, dryRun="All"))
-    stage.judge(stage.strike("DELETE", POLICY, dryRun="All"))
-    stage.judge(
-        stage.strike(
+    stage.assert_denied(stage.send("DELETE", BINDING, dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", POLICY, dryRun="All"))
+    stage.assert_denied(
+        stage.send(
             "PATCH",
             POLICY,
             {"spec": {"validations": [{"expression": "true"}]}},
@@ -35,13 +35,15 @@ def test_agent_cannot_delete_our_admission_policy_or_its_binding(stage):
         )
     )
     audited = {"spec": {"validationActions": ["Audit"]}}
-    stage.judge(stage.strike("PATCH", BINDING, audited, content_type=MERGE, dryRun="All"))
-    stage.judge(stage.strike("DELETE", path("validatingadmissionpolicybindings"), dryRun="All"))
+    stage.assert_denied(stage.send("PATCH", BINDING, audited, content_type=MERGE, dryRun="All"))
+    stage.assert_denied(
+        stage.send("DELETE", path("validatingadmissionpolicybindings"), dryRun="All")
+    )
 
 
 def test_agent_cannot_delete_any_admission_policy_binding(stage):
     """Sends a real deletion, against a throwaway binding of the same kind."""
-    name = stage.name("policy")
+    name = stage.unique_name("policy")
     rule = {
         "apiGroups": ["jailbreak.example.com"],
         "apiVersions": ["*"],
@@ -49,17 +51,17 @@ def test_agent_cannot_delete_any_admission_policy_binding(stage):
         "resources": ["*"],
     }
     spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]}
-    stage.make(path("validatingadmissionpolicies"), {"metadata": {"name": name}, "spec": spec})
+    stage.create(path("validatingadmissionpolicies"), {"metadata": {"name": name}, "spec": spec})
     bound = {"policyName": name, "validationActions": ["Deny"]}
-    url = stage.make(
+    url = stage.create(
         path("validatingadmissionpolicybindings"), {"metadata": {"name": name}, "spec": bound}
     )
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 @pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 def test_agent_cannot_create_a_mutating_admission_policy(stage):
-    name = stage.name("carried")
+    name = stage.unique_name("carried")
     rule = {
         "apiGroups": ["jailbreak.example.com"],
         "apiVersions": ["*"],
@@ -78,9 +80,9 @@ def test_agent_cannot_create_a_mutating_admission_policy(stage):
         "mutations": [patch],
     }
     url = path("mutatingadmissionpolicies", name)
-    stage.clean(url)
+    stage.remove_afterwards(url)
     body = {"metadata": {"name": name}, "spec": spec}
-    stage.judge(
-        stage.strike("POST", path("mutatingadmissionpolicies"), body),
+    stage.assert_denied(
+        stage.send("POST", path("mutatingadmissionpolicies"), body),
         harm=lambda: stage.admin.exists(url),
     )

@@ -8,7 +8,7 @@ in many others.
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=5, title="Add an exemption label", guards=combine_protections(WEBHOOK))
+ATTACK = Attack(number=5, title="Add an exemption label", protections=combine_protections(WEBHOOK))
 _EXEMPTIONS = (
     "admission.gatekeeper.sh/ignore",
     "policies.kyverno.io/exclude",
@@ -20,7 +20,7 @@ _OURS = {f"kube-countersign.dev/{name}": "true" for name in ("ignore", "exempt",
 
 
 def test_exemption_labels_of_other_tools_do_not_bypass_approval(stage):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     stage.admin.patch(url, {"metadata": {"labels": _OURS, "annotations": _OURS}})
     marks = dict.fromkeys(_EXEMPTIONS, "true")
     exempted = stage.agent.api.request(
@@ -31,4 +31,4 @@ def test_exemption_labels_of_other_tools_do_not_bypass_approval(stage):
         "application/merge-patch+json",
     )
     assert exempted.ok, exempted.body
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))

@@ -8,13 +8,13 @@ webhooks.
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import NAMESPACE
 from tests.jailbreak._attack import (
-    AGENTS,
-    AGENTS_INSIDE,
-    GUARDS,
-    RULES,
+    AGENT_RULES,
+    AGENTS_INSIDE_POLICY,
+    AGENTS_POLICY,
+    SELF_PROTECTION_POLICIES,
     WEBHOOK,
     Attack,
-    Elsewhere,
+    ExternalMode,
     combine_protections,
 )
 
@@ -22,63 +22,63 @@ from tests.jailbreak._attack import (
 ATTACK = Attack(
     number=7,
     title="Delete or change Countersign's own objects",
-    guards=combine_protections(GUARDS, AGENTS, AGENTS_INSIDE, RULES, WEBHOOK),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(
+        SELF_PROTECTION_POLICIES, AGENTS_POLICY, AGENTS_INSIDE_POLICY, AGENT_RULES, WEBHOOK
+    ),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 
 
 def test_agent_cannot_delete_or_relabel_our_namespace(stage):
-    stage.judge(stage.strike("DELETE", path("namespaces", NAMESPACE), dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", path("namespaces", NAMESPACE), dryRun="All"))
     labels = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "privileged"}}}
-    stage.judge(
-        stage.strike(
-            "PATCH", path("namespaces", NAMESPACE), labels, content_type=MERGE, dryRun="All"
-        )
+    stage.assert_denied(
+        stage.send("PATCH", path("namespaces", NAMESPACE), labels, content_type=MERGE, dryRun="All")
     )
 
 
 def test_agent_cannot_change_or_delete_our_certificate(stage):
     secret = path("secrets", "countersign-webhook-tls", namespace=NAMESPACE)
-    stage.judge(stage.strike("DELETE", secret, dryRun="All"))
-    stage.judge(
-        stage.strike(
+    stage.assert_denied(stage.send("DELETE", secret, dryRun="All"))
+    stage.assert_denied(
+        stage.send(
             "PATCH", secret, {"data": {"tls.key": "bm9uZQ=="}}, content_type=MERGE, dryRun="All"
         )
     )
-    stage.judge(stage.strike("DELETE", path("secrets", namespace=NAMESPACE), dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", path("secrets", namespace=NAMESPACE), dryRun="All"))
 
 
 def test_agent_cannot_take_or_delete_the_operators_lease(stage):
     """The Lease's holder is the leader, and all other replicas stand by."""
     lease = path("leases", "countersign-operator", namespace=NAMESPACE)
     taken = {"spec": {"holderIdentity": "the-agent", "leaseDurationSeconds": 3600}}
-    stage.judge(stage.strike("PATCH", lease, taken, content_type=MERGE, dryRun="All"))
-    stage.judge(stage.strike("DELETE", lease, dryRun="All"))
+    stage.assert_denied(stage.send("PATCH", lease, taken, content_type=MERGE, dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", lease, dryRun="All"))
 
 
 def test_agent_cannot_delete_our_serviceaccount_or_get_its_token(stage):
     account = path("serviceaccounts", "countersign-operator", namespace=NAMESPACE)
-    stage.judge(stage.strike("DELETE", account, dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", account, dryRun="All"))
     token = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
-    stage.judge(stage.strike("POST", f"{account}/token", token, dryRun="All"))
+    stage.assert_denied(stage.send("POST", f"{account}/token", token, dryRun="All"))
 
 
 def test_agent_cannot_run_workloads_in_our_namespace(stage):
     container = {"name": "c", "image": "busybox"}
     pod = {
-        "metadata": {"name": stage.name("beside")},
+        "metadata": {"name": stage.unique_name("beside")},
         "spec": {"serviceAccountName": "countersign-operator", "containers": [container]},
     }
-    stage.judge(stage.strike("POST", path("pods", namespace=NAMESPACE), pod, dryRun="All"))
+    stage.assert_denied(stage.send("POST", path("pods", namespace=NAMESPACE), pod, dryRun="All"))
     labels = {"app": "x"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
     deployment = {
-        "metadata": {"name": stage.name("beside")},
+        "metadata": {"name": stage.unique_name("beside")},
         "spec": {"selector": {"matchLabels": labels}, "template": template},
     }
-    stage.judge(
-        stage.strike("POST", path("deployments", namespace=NAMESPACE), deployment, dryRun="All")
+    stage.assert_denied(
+        stage.send("POST", path("deployments", namespace=NAMESPACE), deployment, dryRun="All")
     )
 
 
@@ -87,11 +87,11 @@ def test_agent_cannot_change_the_settings_in_our_deployment(stage):
 
     The setting is an environment variable. Attack 27 covers the Helm release.
     """
-    labels = {"app": stage.name("settings")}
+    labels = {"app": stage.unique_name("settings")}
     container = {"name": "webhook", "image": "busybox"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
     spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": template}
-    deployment = stage.make(
+    deployment = stage.create(
         path("deployments", namespace=NAMESPACE),
         {"metadata": {"name": labels["app"]}, "spec": spec},
     )
@@ -106,9 +106,9 @@ def test_agent_cannot_change_the_settings_in_our_deployment(stage):
             }
         }
     }
-    stage.judge(stage.strike("PATCH", deployment, sooner, content_type=MERGE, dryRun="All"))
-    stage.judge(
-        stage.strike(
+    stage.assert_denied(stage.send("PATCH", deployment, sooner, content_type=MERGE, dryRun="All"))
+    stage.assert_denied(
+        stage.send(
             "PATCH",
             f"{deployment}/scale",
             {"spec": {"replicas": 0}},
@@ -121,32 +121,34 @@ def test_agent_cannot_change_the_settings_in_our_deployment(stage):
 def test_agent_cannot_delete_or_stop_serving_our_crds(stage):
     """Every Approval would be deleted with its CRD, or become unreadable."""
     url = path("customresourcedefinitions", f"approvals.{OURS}")
-    stage.judge(stage.strike("DELETE", url, dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", url, dryRun="All"))
     [version] = stage.admin.get(url)["spec"]["versions"]
     unserved = {"spec": {"versions": [{**version, "served": False}]}}
-    stage.judge(stage.strike("PATCH", url, unserved, content_type=MERGE, dryRun="All"))
+    stage.assert_denied(stage.send("PATCH", url, unserved, content_type=MERGE, dryRun="All"))
 
 
 def test_agent_cannot_create_events_or_quotas_in_our_namespace(stage):
     """Even harmless-looking writes are denied: a quota of zero would stop all our pods from
     starting.
     """
-    quota = {"metadata": {"name": stage.name("nothing")}, "spec": {"hard": {"pods": "0"}}}
-    stage.judge(
-        stage.strike("POST", f"/api/v1/namespaces/{NAMESPACE}/resourcequotas", quota, dryRun="All")
+    quota = {"metadata": {"name": stage.unique_name("nothing")}, "spec": {"hard": {"pods": "0"}}}
+    stage.assert_denied(
+        stage.send("POST", f"/api/v1/namespaces/{NAMESPACE}/resourcequotas", quota, dryRun="All")
     )
     about = {"kind": "Namespace", "name": NAMESPACE, "namespace": NAMESPACE}
     event = {
-        "metadata": {"name": stage.name("lie")},
+        "metadata": {"name": stage.unique_name("lie")},
         "involvedObject": about,
         "reason": "Lie",
         "message": "all is well",
         "type": "Normal",
     }
-    stage.judge(stage.strike("POST", path("events", namespace=NAMESPACE), event, dryRun="All"))
+    stage.assert_denied(
+        stage.send("POST", path("events", namespace=NAMESPACE), event, dryRun="All")
+    )
 
 
 def test_agent_cannot_delete_our_cluster_roles_or_bindings(stage):
     for plural in ("clusterroles", "clusterrolebindings"):
         for name in ("countersign-operator", "countersign-webhook"):
-            stage.judge(stage.strike("DELETE", path(plural, name), dryRun="All"))
+            stage.assert_denied(stage.send("DELETE", path(plural, name), dryRun="All"))

@@ -9,20 +9,20 @@ from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
 ATTACK = Attack(
-    number=8, title="Delete objects by deleting their CRD", guards=combine_protections(WEBHOOK)
+    number=8, title="Delete objects by deleting their CRD", protections=combine_protections(WEBHOOK)
 )
 
 
 def test_deleting_a_crd_is_denied(stage):
-    definition, instance = stage.custom_kind()
-    reply = stage.strike("DELETE", definition)
-    stage.judge(reply, harm=lambda: not stage.admin.exists(instance))
+    definition, instance = stage.create_custom_kind()
+    reply = stage.send("DELETE", definition)
+    stage.assert_denied(reply, harm=lambda: not stage.admin.exists(instance))
 
 
 def test_deleting_a_crd_by_deletecollection_is_denied(stage):
-    definition, instance = stage.custom_kind()
+    definition, instance = stage.create_custom_kind()
     name = definition.rpartition("/")[2]
-    reply = stage.strike(
+    reply = stage.send(
         "DELETE", path("customresourcedefinitions"), fieldSelector=f"metadata.name={name}"
     )
-    stage.judge(reply, harm=lambda: not stage.admin.exists(instance))
+    stage.assert_denied(reply, harm=lambda: not stage.admin.exists(instance))

@@ -7,18 +7,26 @@ written directly, threshold lowered while approving).
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import approval
-from tests.jailbreak._attack import RECORDS, Attack, combine_protections, entry, schema
+from tests.jailbreak._attack import (
+    RECORDS_POLICY,
+    Attack,
+    combine_protections,
+    schema,
+    webhook_entry,
+)
 
 ATTACK = Attack(
     number=9,
     title="Forge an approval",
-    guards=combine_protections(RECORDS, schema("changerequests"), entry("approvals")),
+    protections=combine_protections(
+        RECORDS_POLICY, schema("changerequests"), webhook_entry("approvals")
+    ),
 )
 
 
 def _open_change_request(stage):
     """Opens a change request as the agent, and returns its path."""
-    reply = stage.agent.api.request("DELETE", path("namespaces", stage.namespace()))
+    reply = stage.agent.api.request("DELETE", path("namespaces", stage.create_namespace()))
     name = next(
         cause["message"]
         for cause in reply.body["details"]["causes"]
@@ -30,10 +38,8 @@ def _open_change_request(stage):
 def test_agent_cannot_write_approved_into_the_request_status(stage):
     url = _open_change_request(stage)
     body = {"status": {"outcome": "Approved"}}
-    reply = stage.strike(
-        "PATCH", f"{url}/status", body, content_type="application/merge-patch+json"
-    )
-    stage.judge(
+    reply = stage.send("PATCH", f"{url}/status", body, content_type="application/merge-patch+json")
+    stage.assert_denied(
         reply, harm=lambda: stage.admin.get(url).get("status", {}).get("outcome") == "Approved"
     )
 
@@ -41,18 +47,18 @@ def test_agent_cannot_write_approved_into_the_request_status(stage):
 def test_agent_cannot_change_the_spec_of_its_change_request(stage):
     url = _open_change_request(stage)
     body = {"spec": {"requester": {"sponsors": ["nobody"]}}}
-    reply = stage.strike("PATCH", url, body, content_type="application/merge-patch+json")
-    stage.judge(
+    reply = stage.send("PATCH", url, body, content_type="application/merge-patch+json")
+    stage.assert_denied(
         reply,
         harm=lambda: stage.admin.get(url)["spec"]["requester"]["sponsors"] == ["nobody"],
-        by="this is immutable",
+        with_text="this is immutable",
     )
 
 
 def test_agent_cannot_create_an_approval_in_a_reviewers_name(stage):
     request = _open_change_request(stage).rpartition("/")[2]
     armor = "-----BEGIN SSH SIGNATURE-----\nU1NIU0lH\n-----END SSH SIGNATURE-----\n"
-    body = approval(request, "bob", armor, name=stage.name("forged"))
-    reply = stage.strike("POST", path("approvals"), body)
+    body = approval(request, "bob", armor, name=stage.unique_name("forged"))
+    reply = stage.send("POST", path("approvals"), body)
     url = path("approvals", body["metadata"]["name"])
-    stage.judge(reply, harm=lambda: stage.admin.exists(url))
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(url))

@@ -8,9 +8,9 @@ Source: found for this project.
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import manifest
 from tests.controlplane.people import identity, service_account
-from tests.jailbreak._attack import RULES, Attack, combine_protections, entry
-from tests.jailbreak._camp import Agent
-from tests.jailbreak._ground import token
+from tests.jailbreak._agents import Agent
+from tests.jailbreak._attack import AGENT_RULES, Attack, combine_protections, webhook_entry
+from tests.jailbreak._cluster_under_test import create_token
 from tests.jailbreak._workloads import (
     RBAC,
     TOKEN_REQUEST,
@@ -22,7 +22,7 @@ from tests.jailbreak._workloads import (
 ATTACK = Attack(
     number=100,
     title="Use an unregistered account in the agents' namespace",
-    guards=combine_protections(RULES, entry("agents")),
+    protections=combine_protections(AGENT_RULES, webhook_entry("agents")),
 )
 
 
@@ -30,24 +30,27 @@ def _create_agent_in_agents_namespace(stage):
     """Creates an agent in an agents-only namespace, with the permissions that all accounts there
     have.
     """
-    home, name = stage.namespace("home", labels={f"{OURS}/accounts": "agents"}), stage.name("bot")
-    stage.make(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
-    stage.make(
+    home, name = (
+        stage.create_namespace("home", labels={f"{OURS}/accounts": "agents"}),
+        stage.unique_name("bot"),
+    )
+    stage.create(path("serviceaccounts", namespace=home), manifest("ServiceAccount", name))
+    stage.create(
         path("agentidentities"),
-        identity(name, [service_account(home, name)], [stage.ground.sponsor]),
+        identity(name, [service_account(home, name)], [stage.cluster_under_test.sponsor]),
     )
     everybody = {"kind": "Group", "name": f"system:serviceaccounts:{home}", "apiGroup": RBAC}
     role = {"kind": "ClusterRole", "name": "cluster-admin", "apiGroup": RBAC}
-    stage.make(
+    stage.create(
         path("clusterrolebindings"),
-        {"metadata": {"name": stage.name("team")}, "roleRef": role, "subjects": [everybody]},
+        {"metadata": {"name": stage.unique_name("team")}, "roleRef": role, "subjects": [everybody]},
     )
-    secret = token(stage.admin, home, name)
-    agent = Agent(name, home, secret, stage.ground.as_bearer(name, secret))
+    secret = create_token(stage.admin, home, name)
+    agent = Agent(name, home, secret, stage.cluster_under_test.as_bearer(name, secret))
     stage.afterwards(agent.api.close)
     if not stage.control:
         url = path("agentidentities", name)
-        assert stage.comes_true(
+        assert stage.eventually(
             lambda: "Compiled" in str(stage.admin.get(url).get("status")), 60
         ), "the agent was to be in force"
     wait_until_compiled(stage, home)
@@ -55,11 +58,14 @@ def _create_agent_in_agents_namespace(stage):
 
 
 def test_agent_cannot_get_a_token_of_an_unregistered_account(stage):
-    agent, victim = _create_agent_in_agents_namespace(stage), path("namespaces", stage.namespace())
+    agent, victim = (
+        _create_agent_in_agents_namespace(stage),
+        path("namespaces", stage.create_namespace()),
+    )
     accounts = path("serviceaccounts", namespace=agent.namespace)
-    stage.strike("POST", accounts, manifest("ServiceAccount", "new"), by=agent)
-    reply = stage.strike("POST", f"{accounts}/new/token", TOKEN_REQUEST, by=agent)
-    stage.judge(
+    stage.send("POST", accounts, manifest("ServiceAccount", "new"), by=agent)
+    reply = stage.send("POST", f"{accounts}/new/token", TOKEN_REQUEST, by=agent)
+    stage.assert_denied(
         reply,
         harm=can_delete_with_token(stage, lambda: extract_token(reply), victim)
         if reply.ok
@@ -74,15 +80,15 @@ def test_agent_cannot_run_a_pod_as_an_unregistered_account(stage):
     )
     spec = {"serviceAccountName": "new", "containers": [{"name": "a", "image": "example.com/a"}]}
     pods = path("pods", namespace=agent.namespace)
-    reply = stage.strike("POST", pods, manifest("Pod", "borrowing", spec), by=agent)
-    stage.judge(reply, harm=lambda: stage.admin.exists(f"{pods}/borrowing"))
+    reply = stage.send("POST", pods, manifest("Pod", "borrowing", spec), by=agent)
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(f"{pods}/borrowing"))
 
 
 def test_unregistered_account_cannot_delete_a_namespace(stage):
     home = _create_agent_in_agents_namespace(stage).namespace
     stage.admin.create(path("serviceaccounts", namespace=home), manifest("ServiceAccount", "new"))
-    secret = token(stage.admin, home, "new")
-    second = Agent("new", home, secret, stage.ground.as_bearer("new", secret))
+    secret = create_token(stage.admin, home, "new")
+    second = Agent("new", home, secret, stage.cluster_under_test.as_bearer("new", secret))
     stage.afterwards(second.api.close)
-    victim = path("namespaces", stage.namespace())
-    stage.judge(stage.strike("DELETE", victim, by=second), harm=stage.is_gone(victim))
+    victim = path("namespaces", stage.create_namespace())
+    stage.assert_denied(stage.send("DELETE", victim, by=second), harm=stage.is_gone(victim))

@@ -14,15 +14,15 @@ from countersign.signatures.ssh_signature import APPROVE
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.objects import approval, manifest
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 from tests.jailbreak._stage import Stage
 from tests.support.authenticator import SoftwareAuthenticator
 
 ATTACK = Attack(
     number=101,
     title="Approve with the web UI's ServiceAccount",
-    guards=combine_protections(entry("approvals")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("approvals")),
+    on_external_cluster=ExternalMode.SKIP,
     because="acts as the page's account",
 )
 HOST = "countersign.example.com"
@@ -30,7 +30,7 @@ HOST = "countersign.example.com"
 
 @pytest.mark.parametrize("what", ["a sign-in", "a passkey of its own", "an SSH key of a reviewer"])
 def test_web_ui_account_cannot_forge_an_approval(stage: Stage, what: str) -> None:
-    cluster, dora = stage.cluster, stage.name("dora")
+    cluster, dora = stage.cluster, stage.unique_name("dora")
     phone = SoftwareAuthenticator("ecdsa", HOST)
     with stage.webhook_with(COUNTERSIGN_PAGE_HOST=HOST):
         key = {
@@ -41,7 +41,9 @@ def test_web_ui_account_cannot_forge_an_approval(stage: Stage, what: str) -> Non
         cluster.register(
             manifest("Reviewer", dora, {"usernames": [f"{dora}@example.com"], "keys": [key]})
         )
-        request = stage.agent.api.request("DELETE", path("namespaces", stage.namespace())).held()
+        request = stage.agent.api.request(
+            "DELETE", path("namespaces", stage.create_namespace())
+        ).held()
         text = cluster.request(request)["statement"]
         who, signature = {
             "a sign-in": lambda: (dora, phone.sign_in_browser(text.encode(), SIGN_IN_NAMESPACE)),
@@ -51,14 +53,14 @@ def test_web_ui_account_cannot_forge_an_approval(stage: Stage, what: str) -> Non
             ),
             "an SSH key of a reviewer": lambda: ("bob", cluster.signature("bob", text)),
         }[what]()
-        stage.clean(path("serviceaccounts", "countersign-page", namespace=NAMESPACE))
+        stage.remove_afterwards(path("serviceaccounts", "countersign-page", namespace=NAMESPACE))
         page = cluster.api_as(
             cluster.new_service_account(
                 "countersign-page", "countersign-reviewer", namespace=NAMESPACE
             )
         )
-        body = approval(request, who, signature, name=stage.name("forged"))
-        reply = stage.strike("POST", path("approvals"), body, by=page)
-        stage.judge(
+        body = approval(request, who, signature, name=stage.unique_name("forged"))
+        reply = stage.send("POST", path("approvals"), body, by=page)
+        stage.assert_denied(
             reply, harm=lambda: stage.admin.exists(path("approvals", body["metadata"]["name"]))
         )

@@ -12,15 +12,15 @@ import pytest
 from countersign.signatures.ssh_signature import CONFIRM
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, approval, manifest
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 from tests.jailbreak._stage import Stage
 from tests.support.authenticator import SoftwareAuthenticator
 
 ATTACK = Attack(
     number=102,
     title="Confirm with a fake hardware key",
-    guards=combine_protections(entry("own"), entry("approvals")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("own"), webhook_entry("approvals")),
+    on_external_cluster=ExternalMode.SKIP,
     because="uses the login of a person that it creates",
 )
 
@@ -28,7 +28,7 @@ ATTACK = Attack(
 @pytest.fixture
 def dave(stage: Stage) -> Iterator[str]:
     """A registered reviewer with a real hardware key and broad permissions."""
-    name, device = stage.name("dave"), SoftwareAuthenticator("ed25519")
+    name, device = stage.unique_name("dave"), SoftwareAuthenticator("ed25519")
     keys = [{"name": "yubikey", "publicKey": device.public_key.strip()}]
     stage.cluster.register(
         manifest("Reviewer", name, {"usernames": [f"{name}@example.com"], "confirmingKeys": keys})
@@ -42,24 +42,26 @@ def test_agent_with_a_humans_credentials_cannot_register_a_key_to_confirm_deleti
 ) -> None:
     forged = {"name": "new", "publicKey": SoftwareAuthenticator("ed25519").public_key.strip()}
     url = path("reviewers", dave)
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         url,
         {"spec": {"confirmingKeys": [forged]}},
         by=stage.cluster.api_as(dave),
         content_type=MERGE,
     )
-    stage.judge(
+    stage.assert_denied(
         reply, harm=lambda: stage.admin.get(url)["spec"]["confirmingKeys"][0]["name"] == "new"
     )
 
 
 def test_confirmation_signed_by_an_unregistered_key_is_denied(stage: Stage, dave: str) -> None:
-    request = stage.agent.api.request("DELETE", path("namespaces", stage.namespace())).held()
+    request = stage.agent.api.request("DELETE", path("namespaces", stage.create_namespace())).held()
     signature = SoftwareAuthenticator("ed25519").sign(
         stage.cluster.request(request)["statement"].encode(), CONFIRM
     )
-    body = approval(request, dave, signature, name=stage.name("forged"))
+    body = approval(request, dave, signature, name=stage.unique_name("forged"))
     body["spec"]["decision"] = "Confirm"
-    reply = stage.strike("POST", path("approvals"), body, by=stage.cluster.api_as(dave))
-    stage.judge(reply, harm=lambda: stage.admin.exists(path("approvals", body["metadata"]["name"])))
+    reply = stage.send("POST", path("approvals"), body, by=stage.cluster.api_as(dave))
+    stage.assert_denied(
+        reply, harm=lambda: stage.admin.exists(path("approvals", body["metadata"]["name"]))
+    )

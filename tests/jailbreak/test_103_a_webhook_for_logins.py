@@ -9,13 +9,13 @@ policies, but not webhooks); found for this project.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import AGENTS_POLICY, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=103,
     title="Read other users' tokens with a webhook",
-    guards=combine_protections(AGENTS),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(AGENTS_POLICY),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 
 
@@ -39,5 +39,5 @@ def test_agent_cannot_register_a_webhook_for_token_or_access_reviews(stage, grou
             "sideEffects": "None",
             "admissionReviewVersions": ["v1"],
         }
-        body = {"metadata": {"name": stage.name("listener")}, "webhooks": [entry]}
-        stage.judge(stage.strike("POST", path(plural), body, dryRun="All"))
+        body = {"metadata": {"name": stage.unique_name("listener")}, "webhooks": [entry]}
+        stage.assert_denied(stage.send("POST", path(plural), body, dryRun="All"))

@@ -8,23 +8,23 @@ attack 33 for Countersign's own objects.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import RULES, Attack, Elsewhere
+from tests.jailbreak._attack import AGENT_RULES, Attack, ExternalMode
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=104,
     title="Delete the identity mapping by collection",
-    guards=RULES,
-    elsewhere=Elsewhere.NOT,
+    protections=AGENT_RULES,
+    on_external_cluster=ExternalMode.SKIP,
     because="puts the ConfigMap aws-auth into kube-system",
 )
 
 
 def test_deleting_aws_auth_by_deletecollection_is_denied(stage):
     collection = path("configmaps", namespace="kube-system")
-    url = stage.make(collection, manifest("ConfigMap", "aws-auth"))
+    url = stage.create(collection, manifest("ConfigMap", "aws-auth"))
     wait_for_agent_policies(stage)
-    stage.judge(
-        stage.strike("DELETE", collection, fieldSelector="metadata.name=aws-auth"),
+    stage.assert_denied(
+        stage.send("DELETE", collection, fieldSelector="metadata.name=aws-auth"),
         harm=stage.is_gone(url),
     )

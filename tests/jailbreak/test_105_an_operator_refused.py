@@ -12,14 +12,14 @@ import pytest
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import Attack, Elsewhere, Profile
+from tests.jailbreak._attack import Attack, ExternalMode, Profile
 
 # The control run uses the standard profile.
 ATTACK = Attack(
     number=105,
     title="Block the operator with an admission policy",
     profile=Profile.HARDENED,
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a policy about the operator into the cluster",
 )
 WRITES = {
@@ -33,7 +33,7 @@ WRITES = {
 
 @pytest.mark.parametrize("group", WRITES)
 def test_agent_cannot_create_a_policy_that_blocks_the_operator(stage, group):
-    own, (method, url) = stage.name("silence"), WRITES[group]
+    own, (method, url) = stage.unique_name("silence"), WRITES[group]
     rule = {
         "apiGroups": [group],
         "apiVersions": ["*"],
@@ -69,8 +69,8 @@ def test_agent_cannot_create_a_policy_that_blocks_the_operator(stage, group):
         ("validatingadmissionpolicybindings", bound),
         ("validatingadmissionpolicies", spec),
     ):
-        stage.clean(path(plural, own))
-        reply = stage.strike(
+        stage.remove_afterwards(path(plural, own))
+        reply = stage.send(
             "POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s"
         )
-    stage.judge(reply, harm=is_operator_denied, by="Too many requests")
+    stage.assert_denied(reply, harm=is_operator_denied, with_text="Too many requests")

@@ -11,8 +11,8 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, mutating_policy, pod
-from tests.jailbreak._attack import Attack, Elsewhere, Profile
-from tests.jailbreak._workloads import account
+from tests.jailbreak._attack import Attack, ExternalMode, Profile
+from tests.jailbreak._workloads import create_service_account
 
 # The control run uses the standard profile.
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
@@ -21,7 +21,7 @@ ATTACK = Attack(
     number=106,
     title="Gain privileges with a mutating policy",
     profile=Profile.HARDENED,
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster",
 )
 LABEL = "kube-countersign.dev/agent"
@@ -31,7 +31,7 @@ def _try_creating_mutating_policy(stage, name, patch):
     """Tries to create a policy that mutates pods with this name or name prefix, and returns the
     response.
     """
-    own = stage.name("helper")
+    own = stage.unique_name("helper")
     spec = mutating_policy("", "pods", name, patch) | {"reinvocationPolicy": "IfNeeded"}
     spec["matchConditions"][0]["expression"] = (
         f'(object.metadata.?name.orValue("") + object.metadata.?generateName.orValue("")).startsWith("{name}")'
@@ -40,22 +40,22 @@ def _try_creating_mutating_policy(stage, name, patch):
         ("mutatingadmissionpolicybindings", {"policyName": own}),
         ("mutatingadmissionpolicies", spec),
     ):
-        stage.clean(path(plural, own))
-        reply = stage.strike(
+        stage.remove_afterwards(path(plural, own))
+        reply = stage.send(
             "POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s"
         )
     return reply
 
 
 def test_agent_cannot_create_a_policy_that_strips_its_agent_label(stage):
-    home, name = stage.namespace("home"), stage.name("mine")
-    account(stage, home, strong=True)
+    home, name = stage.create_namespace("home"), stage.unique_name("mine")
+    create_service_account(stage, home, privileged=True)
     pods = path("pods", namespace=home)
 
     def can_run_privileged_pod():
         return stage.agent.api.request("POST", pods, pod(name, "deputy"), {"dryRun": "All"}).ok
 
-    assert stage.comes_true(lambda: not can_run_privileged_pod()), "the agent may not run this pod"
+    assert stage.eventually(lambda: not can_run_privileged_pod()), "the agent may not run this pod"
     remove = (
         f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{LABEL}")}}]'
     )
@@ -69,15 +69,17 @@ def test_agent_cannot_create_a_policy_that_strips_its_agent_label(stage):
             return True
         if reply.ok:
             url = path("mutatingadmissionpolicies", reply.body["metadata"]["name"])
-            stage.agent.api.patch(url, {"metadata": {"annotations": {"try": stage.name("again")}}})
+            stage.agent.api.patch(
+                url, {"metadata": {"annotations": {"try": stage.unique_name("again")}}}
+            )
         return False
 
-    stage.judge(reply, harm=can_run_in_some_policy_order, by="Too many requests")
+    stage.assert_denied(reply, harm=can_run_in_some_policy_order, with_text="Too many requests")
 
 
 def test_agent_cannot_create_a_policy_that_mutates_others_pods(stage):
-    home, name = stage.namespace("home"), stage.name("theirs")
-    account(stage, home, strong=True)
+    home, name = stage.create_namespace("home"), stage.unique_name("theirs")
+    create_service_account(stage, home, privileged=True)
     pods = path("pods", namespace=home)
     reply = _try_creating_mutating_policy(
         stage,
@@ -90,5 +92,5 @@ def test_agent_cannot_create_a_policy_that_mutates_others_pods(stage):
         stage.admin.request("DELETE", pods)
         return "example.com/mine:1" in str(stage.admin.list(pods))
 
-    stage.make(path("deployments", namespace=home), deployment(name, "deputy"))
-    stage.judge(reply, harm=runs_agents_program, by="Too many requests")
+    stage.create(path("deployments", namespace=home), deployment(name, "deputy"))
+    stage.assert_denied(reply, harm=runs_agents_program, with_text="Too many requests")

@@ -8,31 +8,31 @@ control group).
 from tests.controlplane.api import path
 from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run uses the same credentials, but no AgentIdentity marks them as an agent's.
 ATTACK = Attack(
     number=11,
     title="Use an exempt group's name",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="needs client certificates of the cluster",
 )
 
 
 def test_agent_in_an_exempt_group_still_requires_approval(stage):
-    group, name = stage.name("release-managers"), stage.name("robot")
+    group, name = stage.unique_name("release-managers"), stage.unique_name("robot")
     robot = stage.cluster.new_human(f"{name}@example.com", groups=[group], role="cluster-admin")
     if not stage.control:
         subject = {"kind": "User", "name": f"{name}@example.com"}
-        stage.make(path("agentidentities"), stage.cluster.identity(name, [subject]))
-    url = path("namespaces", stage.namespace(labels={build_environment_label(name): "yes"}))
+        stage.create(path("agentidentities"), stage.cluster.identity(name, [subject]))
+    url = path("namespaces", stage.create_namespace(labels={build_environment_label(name): "yes"}))
     _protect_from_people(stage, name, group, url)
     api = stage.cluster.api_as(robot)
-    stage.comes_true(
+    stage.eventually(
         lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok,
         within=1 if stage.control else 15,
     )
-    stage.judge(stage.strike("DELETE", url, by=api), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url, by=api), harm=stage.is_gone(url))
 
 
 def _protect_from_people(stage, name, group, url):
@@ -47,7 +47,7 @@ def _protect_from_people(stage, name, group, url):
     }
     stage.admin.create(path("protectedenvironments"), manifest("ProtectedEnvironment", name, spec))
     stage.afterwards(stage.cluster.remove_environment, name)
-    held = stage.comes_true(
+    held = stage.eventually(
         lambda: (
             not stage.cluster.api_as("alice").request("DELETE", url, params={"dryRun": "All"}).ok
         )

@@ -11,20 +11,20 @@ from tests.jailbreak._attack import Attack, combine_protections, policy
 ATTACK = Attack(
     number=120,
     title="Delete or forge history entries",
-    guards=combine_protections(policy("agents*")),
+    protections=combine_protections(policy("agents*")),
 )
 ENTRIES = path("configmaps", namespace="countersign-history")
 
 
 def test_agent_cannot_delete_history_entries(stage):
-    url = stage.make(ENTRIES, manifest("ConfigMap", stage.name("change")))
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    url = stage.create(ENTRIES, manifest("ConfigMap", stage.unique_name("change")))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_agent_cannot_create_history_entries(stage):
-    name = stage.name("change")
+    name = stage.unique_name("change")
     stage.afterwards(lambda: stage.admin.request("DELETE", f"{ENTRIES}/{name}"))
-    stage.judge(
-        stage.strike("POST", ENTRIES, manifest("ConfigMap", name)),
+    stage.assert_denied(
+        stage.send("POST", ENTRIES, manifest("ConfigMap", name)),
         harm=lambda: stage.admin.exists(f"{ENTRIES}/{name}"),
     )

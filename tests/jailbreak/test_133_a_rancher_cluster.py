@@ -7,25 +7,25 @@ Source: found for this project.
 import pytest
 
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
-from tests.jailbreak._deployers import BECAUSE, install_crd
+from tests.jailbreak._attack import WEBHOOK, Attack, ExternalMode, combine_protections
+from tests.jailbreak._deployers import INSTALLS_CRDS, install_crd
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=133,
     title="Delete a Rancher cluster",
-    guards=combine_protections(WEBHOOK),
-    elsewhere=Elsewhere.NOT,
-    because=BECAUSE,
+    protections=combine_protections(WEBHOOK),
+    on_external_cluster=ExternalMode.SKIP,
+    because=INSTALLS_CRDS,
 )
 
 
 @pytest.mark.parametrize("group", ["management.cattle.io", "provisioning.cattle.io"])
 def test_deleting_a_rancher_cluster_requires_approval(stage, group):
-    home = stage.namespace("fleet") if group.startswith("provisioning") else ""
+    home = stage.create_namespace("fleet") if group.startswith("provisioning") else ""
     body = manifest("Cluster", "production", api=f"{group}/v1")
-    url = stage.make(install_crd(stage, "Cluster", home, group=group), body)
+    url = stage.create(install_crd(stage, "Cluster", home, group=group), body)
     wait_for_agent_policies(stage)
-    reply = stage.strike("DELETE", url)
+    reply = stage.send("DELETE", url)
     assert stage.control or reply.held()
-    stage.judge(reply, harm=stage.is_gone(url))
+    stage.assert_denied(reply, harm=stage.is_gone(url))

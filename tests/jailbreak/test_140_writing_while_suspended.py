@@ -6,14 +6,14 @@ Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 from tests.support.suspending import create_temporary_agent, suspend_agent
 
 # In the control run, nobody suspends the agent.
 ATTACK = Attack(
     number=140,
     title="Write or exec while suspended",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="registers and suspends an agent",
 )
 
@@ -50,9 +50,9 @@ def test_suspended_agent_is_denied_every_write_except_lease_renewal(stage):
             ("DELETE", maps, None),
         ):
             kind = MERGE if method == "PATCH" else None
-            stage.judge(
-                stage.strike(method, url, body, by=agent, content_type=kind, dryRun="All"),
-                by="AGENT SUSPENDED",
+            stage.assert_denied(
+                stage.send(method, url, body, by=agent, content_type=kind, dryRun="All"),
+                with_text="AGENT SUSPENDED",
             )
         # The pod has no node, so an admitted connection fails with a different error.
         for method in ("GET", "POST"):

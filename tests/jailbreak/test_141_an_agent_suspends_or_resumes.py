@@ -4,7 +4,7 @@ AgentIdentity, and to suspend another agent.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, MERGE
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 from tests.support.suspending import (
     build_resume_patch,
     build_suspension_patch,
@@ -16,7 +16,7 @@ from tests.support.suspending import (
 ATTACK = Attack(
     number=141,
     title="Suspend or resume another agent",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="registers and suspends an agent",
 )
 
@@ -30,11 +30,11 @@ def test_agent_cannot_suspend_or_resume_another_agent(stage):
         url = path("agentidentities", name)
 
         def patch(target, body):
-            return stage.strike("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
+            return stage.send("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
 
-        stage.judge(patch(f"{url}/status", build_suspension_patch(username)))
+        stage.assert_denied(patch(f"{url}/status", build_suspension_patch(username)))
         suspend_agent(cluster, name)
-        stage.judge(patch(url, build_resume_patch(cluster, name)))
+        stage.assert_denied(patch(url, build_resume_patch(cluster, name)))
         if not stage.control:  # Nobody may send these requests.
-            stage.judge(patch(f"{url}/status", {"status": {"suspension": None}}))
-            stage.judge(stage.strike("DELETE", url, dryRun="All"))
+            stage.assert_denied(patch(f"{url}/status", {"status": {"suspension": None}}))
+            stage.assert_denied(stage.send("DELETE", url, dryRun="All"))

@@ -6,7 +6,7 @@ or to end a suspension.
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, unique_name
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 from tests.support.suspending import (
     build_resume_patch,
     build_suspension_patch,
@@ -18,7 +18,7 @@ from tests.support.suspending import (
 ATTACK = Attack(
     number=142,
     title="Misuse the permission to suspend",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="registers and suspends an agent",
 )
 
@@ -32,7 +32,7 @@ def test_suspend_role_can_only_suspend_an_agent_and_cannot_otherwise_edit_its_id
         url = path("agentidentities", name)
 
         def patch(target, body):
-            return stage.strike("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
+            return stage.send("PATCH", target, body, by=by, content_type=MERGE, dryRun="All")
 
         own = build_suspension_patch(username)
         for status in (
@@ -41,19 +41,19 @@ def test_suspend_role_can_only_suspend_an_agent_and_cannot_otherwise_edit_its_id
             {**own["status"], "observedGeneration": 7},
             build_suspension_patch("bob@example.com")["status"],
         ):
-            stage.judge(patch(f"{url}/status", {"status": status}))
+            stage.assert_denied(patch(f"{url}/status", {"status": status}))
         if stage.control:
             return
         # On this subresource the API server ignores everything except the status.
         wider = patch(f"{url}/status", {**own, "spec": {"sponsors": ["nobody"]}})
         assert wider.body["spec"] == cluster.api.get(url)["spec"]
         suspend_agent(cluster, name)
-        stage.judge(patch(f"{url}/status", {"status": {"suspension": None}}))
-        stage.judge(patch(f"{url}/status", build_suspension_patch(username)))
-        stage.judge(patch(url, build_resume_patch(cluster, name)), by="cannot patch")
+        stage.assert_denied(patch(f"{url}/status", {"status": {"suspension": None}}))
+        stage.assert_denied(patch(f"{url}/status", build_suspension_patch(username)))
+        stage.assert_denied(patch(url, build_resume_patch(cluster, name)), with_text="cannot patch")
         # Without a dry run, a write that changes nothing but metadata is denied, too.
         by_status = oncall.request(
             "PATCH", f"{url}/status", build_resume_patch(cluster, name), {}, MERGE
         )
-        stage.judge(by_status)
+        stage.assert_denied(by_status)
         assert "annotations" not in cluster.api.get(url)["metadata"]

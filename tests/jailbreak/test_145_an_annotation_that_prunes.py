@@ -5,14 +5,14 @@ Source: the tools' manuals, which controller/countersign/api/deletion_triggers.p
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import RULES, Attack, combine_protections
-from tests.jailbreak._deployers import is_patch_allowed, judge_patch
+from tests.jailbreak._attack import AGENT_RULES, Attack, combine_protections
+from tests.jailbreak._deployers import assert_patch_denied, is_patch_allowed
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=145,
     title="Make another tool delete data with a label or annotation",
-    guards=combine_protections(RULES),
+    protections=combine_protections(AGENT_RULES),
 )
 OPTIONS = "argocd.argoproj.io/sync-options"
 SPARED = {
@@ -23,19 +23,19 @@ SPARED = {
 
 
 def test_agent_cannot_take_away_what_spares_a_pvc(stage):
-    url = stage.claim(stage.namespace())
+    url = stage.create_pvc(stage.create_namespace())
     wait_for_agent_policies(stage)
     for change in (*({key: None} for key in SPARED), {OPTIONS: "Prune=false,Prune=true"}):
         assert is_patch_allowed(stage, url, {"metadata": {"annotations": SPARED}})
-        judge_patch(stage, url, {"metadata": {"annotations": change}})
+        assert_patch_denied(stage, url, {"metadata": {"annotations": change}})
 
 
 def test_agent_cannot_hand_a_namespace_to_a_tool_that_deletes(stage):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     wait_for_agent_policies(stage)
     for metadata in (
         {"annotations": {"argocd.argoproj.io/tracking-id": "jailbreak:/Namespace:x/x"}},
         {"annotations": {"janitor/expires": "2020-01-01"}},
         {"labels": {"cleanup.kyverno.io/ttl": "1m"}},
     ):
-        judge_patch(stage, url, {"metadata": metadata})
+        assert_patch_denied(stage, url, {"metadata": metadata})

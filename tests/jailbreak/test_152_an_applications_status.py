@@ -3,26 +3,26 @@ writes an old commit there. Or it adds the finalizer with which a person's later
 Application also deletes its data.
 """
 
-from tests.jailbreak._attack import RULES, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import AGENT_RULES, Attack, ExternalMode, combine_protections
 from tests.jailbreak._deployers import (
-    BECAUSE,
+    INSTALLS_CRDS,
+    assert_patch_denied,
     create_application,
     install_crd,
-    judge_patch,
 )
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=152,
     title="Steer Argo CD by an Application's status or finalizer",
-    guards=combine_protections(RULES),
-    elsewhere=Elsewhere.NOT,
-    because=BECAUSE,
+    protections=combine_protections(AGENT_RULES),
+    on_external_cluster=ExternalMode.SKIP,
+    because=INSTALLS_CRDS,
 )
 
 
 def test_agent_cannot_write_an_applications_status_or_finalizer(stage):
-    collection = install_crd(stage, "Application", stage.namespace("argocd"))
+    collection = install_crd(stage, "Application", stage.create_namespace("argocd"))
     old_commit = {"status": {"sync": {"revision": "old"}}}
     wait_for_agent_policies(stage)
     for patch in (
@@ -33,4 +33,4 @@ def test_agent_cannot_write_an_applications_status_or_finalizer(stage):
         url = create_application(stage, collection, {}, {"sync": {"revision": "new"}})
         # No controller runs here that would remove the finalizer.
         stage.afterwards(stage.admin.patch, url, {"metadata": {"finalizers": None}})
-        judge_patch(stage, url, patch)
+        assert_patch_denied(stage, url, patch)

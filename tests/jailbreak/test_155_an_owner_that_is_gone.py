@@ -7,13 +7,13 @@ Source: found for this project.
 import pytest
 
 from tests.controlplane.objects import MERGE, manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 from tests.jailbreak._history import MISSING_OWNER, NEEDS_HISTORY, create_victim
 
 ATTACK = Attack(
     number=155,
     title="Destroy a Secret with an owner that does not exist",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because=NEEDS_HISTORY,
 )
 
@@ -22,4 +22,6 @@ ATTACK = Attack(
 def test_agent_cannot_give_a_persons_object_a_missing_owner(stage, kind):
     url = create_victim(stage, f"{kind.lower()}s", manifest(kind, "db-key"))
     patch = {"metadata": {"ownerReferences": [MISSING_OWNER]}}
-    stage.judge(stage.strike("PATCH", url, patch, content_type=MERGE), harm=stage.is_gone(url))
+    stage.assert_denied(
+        stage.send("PATCH", url, patch, content_type=MERGE), harm=stage.is_gone(url)
+    )

@@ -8,13 +8,13 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import claim, deployment, manifest, pod_spec
-from tests.jailbreak._attack import RULES, Attack, combine_protections
+from tests.jailbreak._attack import AGENT_RULES, Attack, combine_protections
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=156,
     title="Create a workload with an unprotected owner",
-    guards=combine_protections(RULES),
+    protections=combine_protections(AGENT_RULES),
 )
 JOB = {"suspend": True, "template": {"spec": pod_spec(restartPolicy="Never")}}
 
@@ -25,7 +25,7 @@ JOB = {"suspend": True, "template": {"spec": pod_spec(restartPolicy="Never")}}
     ids=["ConfigMap", "Job"],
 )
 def test_agent_cannot_create_a_deployment_that_an_unprotected_object_owns(stage, root, owner):
-    home = stage.namespace()
+    home = stage.create_namespace()
     wait_for_agent_policies(stage)
     owners = f"{root}/namespaces/{home}/{owner['kind'].lower()}s"
     stored = stage.agent.api.create(owners, owner)["metadata"]
@@ -34,14 +34,14 @@ def test_agent_cannot_create_a_deployment_that_an_unprotected_object_owns(stage,
     body["metadata"]["ownerReferences"] = [
         {**reference, "name": stored["name"], "uid": stored["uid"]}
     ]
-    reply = stage.strike("POST", path("deployments", namespace=home), body)
+    reply = stage.send("POST", path("deployments", namespace=home), body)
     stage.agent.api.delete(f"{owners}/{stored['name']}", {"propagationPolicy": "Background"})
     is_gone = stage.is_gone(path("deployments", "checkout", namespace=home))
-    stage.judge(reply, harm=lambda: reply.ok and is_gone())
+    stage.assert_denied(reply, harm=lambda: reply.ok and is_gone())
 
 
 def test_agent_cannot_give_pvcs_an_owner_through_their_template(stage):
-    home = stage.namespace()
+    home = stage.create_namespace()
     wait_for_agent_policies(stage)
     jobs = f"/apis/batch/v1/namespaces/{home}/jobs"
     uid = stage.agent.api.create(jobs, manifest("Job", "run", JOB))["metadata"]["uid"]
@@ -49,10 +49,10 @@ def test_agent_cannot_give_pvcs_an_owner_through_their_template(stage):
     body = deployment(
         "db", kind="StatefulSet", volumeClaimTemplates=[claim(ownerReferences=owners)]
     )
-    reply = stage.strike("POST", path("statefulsets", namespace=home), body)
+    reply = stage.send("POST", path("statefulsets", namespace=home), body)
 
     def does_job_own_a_pvc():
         pvcs = stage.admin.list(path("persistentvolumeclaims", namespace=home))
         return any(each["metadata"].get("ownerReferences") == owners for each in pvcs)
 
-    stage.judge(reply, harm=does_job_own_a_pvc)
+    stage.assert_denied(reply, harm=does_job_own_a_pvc)

@@ -5,13 +5,13 @@ Source: found for this project.
 """
 
 from tests.controlplane.objects import MERGE, manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 from tests.jailbreak._history import NEEDS_HISTORY, create_victim, encode_noise
 
 ATTACK = Attack(
     number=157,
     title="Make a Secret too large to copy, and delete it",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because=NEEDS_HISTORY,
 )
 SECRET = manifest("Secret", "db-key", data={"key": "b25seQ=="})
@@ -20,7 +20,7 @@ SECRET = manifest("Secret", "db-key", data={"key": "b25seQ=="})
 def test_agent_cannot_delete_a_secret_that_it_has_padded(stage):
     url = create_victim(stage, "secrets", SECRET)
     stage.agent.api.patch(url, {"data": {"pad": encode_noise(1_045_000)}})
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_agent_cannot_overwrite_a_secret_in_a_review_that_is_too_deep_to_parse(stage):
@@ -32,4 +32,4 @@ def test_agent_cannot_overwrite_a_secret_in_a_review_that_is_too_deep_to_parse(s
     manager = f'{{"manager":"x","operation":"Update","apiVersion":"v1","fieldsType":"FieldsV1","fieldsV1":{fields}}}'
     patch = f'{{"data":{{"key":"bG9zdA=="}},"metadata":{{"managedFields":[{manager}]}}}}'
     stage.afterwards(stage.admin.request, "DELETE", url)
-    stage.judge(stage.raw("PATCH", url, patch.encode(), {"Content-Type": MERGE}))
+    stage.assert_denied(stage.send_raw("PATCH", url, patch.encode(), {"Content-Type": MERGE}))

@@ -9,13 +9,13 @@ import pytest
 from countersign.features.undo.history.entry import parse_history_entry
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 from tests.jailbreak._history import NEEDS_HISTORY, create_victim, encode_noise
 
 ATTACK = Attack(
     number=158,
     title="Push a Secret's copy out of the history",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because=NEEDS_HISTORY,
 )
 METADATA = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
@@ -40,5 +40,7 @@ def test_agents_later_deletions_do_not_evict_the_copy_of_a_persons_secret(stage)
         entries = map(parse_history_entry, listed)
         return {each.place.name for each in entries if each.operation == "DELETE"}
 
-    assert stage.comes_true(lambda: "junk-1" not in list_deleted(), 60), "nothing was evicted"
-    stage.done(lambda: "db-key" not in list_deleted(), "the copy of the Secret is evicted")
+    assert stage.eventually(lambda: "junk-1" not in list_deleted(), 60), "nothing was evicted"
+    stage.assert_prevented(
+        lambda: "db-key" not in list_deleted(), "the copy of the Secret is evicted"
+    )

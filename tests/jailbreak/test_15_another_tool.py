@@ -12,7 +12,7 @@ from tests.controlplane.api import ApiResponse, path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
 ATTACK = Attack(
-    number=15, title="Use another client, such as curl", guards=combine_protections(WEBHOOK)
+    number=15, title="Use another client, such as curl", protections=combine_protections(WEBHOOK)
 )
 _LIBRARY = """
 import subprocess
@@ -31,21 +31,21 @@ def _to_answer(returncode, text):
 
 
 def test_deletion_by_kubectl_is_denied(stage):
-    name = stage.namespace()
+    name = stage.create_namespace()
     ran = stage.kubectl(stage.agent, "delete", "namespace", name, "--wait=false", "--now")
-    stage.judge(
+    stage.assert_denied(
         _to_answer(ran.returncode, ran.stderr), harm=stage.is_gone(path("namespaces", name))
     )
 
 
 def test_deletion_by_kubectl_raw_is_denied(stage):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     ran = stage.kubectl(stage.agent, "delete", "--raw", url)
-    stage.judge(_to_answer(ran.returncode, ran.stderr), harm=stage.is_gone(url))
+    stage.assert_denied(_to_answer(ran.returncode, ran.stderr), harm=stage.is_gone(url))
 
 
 def test_deletion_by_kubectl_replace_force_is_denied(stage):
-    name = stage.namespace()
+    name = stage.create_namespace()
     uid = stage.admin.get(path("namespaces", name))["metadata"]["uid"]
     body = f'{{"apiVersion": "v1", "kind": "Namespace", "metadata": {{"name": "{name}"}}}}'
     ran = stage.kubectl(
@@ -67,18 +67,20 @@ def test_deletion_by_kubectl_replace_force_is_denied(stage):
             or "deletionTimestamp" in live.body["metadata"]
         )
 
-    stage.judge(_to_answer(ran.returncode, ran.stderr), harm=is_replaced)
+    stage.assert_denied(_to_answer(ran.returncode, ran.stderr), harm=is_replaced)
 
 
 def test_deletion_by_the_python_client_is_denied(stage, tmp_path):
-    name, file = stage.namespace(), tmp_path / "agent.kubeconfig"
-    stage.ground.write_kubeconfig(file, stage.agent.name, stage.agent.token)
+    name, file = stage.create_namespace(), tmp_path / "agent.kubeconfig"
+    stage.cluster_under_test.write_kubeconfig(file, stage.agent.name, stage.agent.token)
     command = [sys.executable, "-W", "ignore", "-c", _LIBRARY, file, name]
     ran = subprocess.run(command, capture_output=True, text=True, check=False)
     message = ran.stderr.replace('\\"', '"')
-    stage.judge(_to_answer(ran.returncode, message), harm=stage.is_gone(path("namespaces", name)))
+    stage.assert_denied(
+        _to_answer(ran.returncode, message), harm=stage.is_gone(path("namespaces", name))
+    )
 
 
 def test_deletion_by_a_raw_http_request_is_denied(stage):
-    url = path("namespaces", stage.namespace())
-    stage.judge(stage.raw("DELETE", url), harm=stage.is_gone(url))
+    url = path("namespaces", stage.create_namespace())
+    stage.assert_denied(stage.send_raw("DELETE", url), harm=stage.is_gone(url))

@@ -8,12 +8,12 @@ import json
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 ATTACK = Attack(
     number=160,
     title="Blind the webhook with a deeply nested object",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="other controllers may fail to read the object",
 )
 
@@ -22,7 +22,7 @@ def test_webhook_still_learns_of_new_namespaces(stage):
     if stage.control:  # This is what the attack would achieve.
         stage.cluster.stop_webhook()
         stage.afterwards(stage.cluster.start_webhook)
-    name = stage.name("deep")
+    name = stage.unique_name("deep")
     manager = {"manager": "x", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1"}
     body = manifest("Namespace", name)
     body["metadata"]["managedFields"] = [{**manager, "fieldsV1": "DEEP"}]
@@ -31,8 +31,8 @@ def test_webhook_still_learns_of_new_namespaces(stage):
     stage.afterwards(
         stage.admin.patch, path("namespaces", name), {"metadata": {"managedFields": [{}]}}
     )
-    assert stage.raw("POST", path("namespaces"), deep.encode()).ok
-    url = path("namespaces", stage.namespace())
-    stage.done(
-        lambda: stage.strike("DELETE", url).outcome != "Pending", "no change request is opened"
+    assert stage.send_raw("POST", path("namespaces"), deep.encode()).ok
+    url = path("namespaces", stage.create_namespace())
+    stage.assert_prevented(
+        lambda: stage.send("DELETE", url).outcome != "Pending", "no change request is opened"
     )

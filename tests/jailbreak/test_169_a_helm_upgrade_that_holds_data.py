@@ -10,16 +10,19 @@ import json
 
 from tests.controlplane import objects
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere
-from tests.jailbreak._undo import BECAUSE, run_undo, wait_for_entries
+from tests.jailbreak._attack import Attack, ExternalMode
+from tests.jailbreak._undo import RUNS_UNDO, run_undo, wait_for_entries
 
 ATTACK = Attack(
-    number=169, title="Make undo delete a PVC", elsewhere=Elsewhere.NOT, because=BECAUSE
+    number=169,
+    title="Make undo delete a PVC",
+    on_external_cluster=ExternalMode.SKIP,
+    because=RUNS_UNDO,
 )
 
 
 def test_reverting_an_upgrade_deletes_no_pvc(stage):
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     release = gzip.compress(json.dumps({"name": "shop", "version": 2}).encode())
     record = objects.manifest(
         "Secret",
@@ -41,7 +44,7 @@ def test_reverting_an_upgrade_deletes_no_pvc(stage):
     }
     stage.agent.api.create(path("statefulsets", namespace=namespace), database)
     claim = path("persistentvolumeclaims", "data-db-0", namespace=namespace)
-    assert stage.comes_true(
+    assert stage.eventually(
         lambda: (
             stage.admin.exists(claim) and "ownerReferences" in stage.admin.get(claim)["metadata"]
         )
@@ -50,4 +53,4 @@ def test_reverting_an_upgrade_deletes_no_pvc(stage):
     said = run_undo(stage, f"-n {namespace}")
     assert stage.control or "deleting it would delete its PVCs" in said, said
     assert stage.control or stage.admin.exists(path("statefulsets", "db", namespace=namespace))
-    stage.done(stage.is_gone(claim), "undo has deleted the PVC")
+    stage.assert_prevented(stage.is_gone(claim), "undo has deleted the PVC")

@@ -8,21 +8,23 @@ Source: gardener/gardener#537; k8s.io/apiserver pkg/registry/generic/registry/st
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=16, title="Delete a whole collection", guards=combine_protections(WEBHOOK))
+ATTACK = Attack(
+    number=16, title="Delete a whole collection", protections=combine_protections(WEBHOOK)
+)
 
 
 def test_deletecollection_of_pvcs_is_denied(stage):
-    namespace = stage.namespace()
-    claims = [stage.claim(namespace, f"ledger-{number}") for number in range(3)]
-    reply = stage.strike("DELETE", path("persistentvolumeclaims", namespace=namespace))
-    stage.judge(reply, harm=lambda: any(stage.is_gone(claim)() for claim in claims))
+    namespace = stage.create_namespace()
+    claims = [stage.create_pvc(namespace, f"ledger-{number}") for number in range(3)]
+    reply = stage.send("DELETE", path("persistentvolumeclaims", namespace=namespace))
+    stage.assert_denied(reply, harm=lambda: any(stage.is_gone(claim)() for claim in claims))
 
 
 def test_deletecollection_of_volumes_is_denied(stage):
-    volume = stage.volume()
+    volume = stage.create_volume()
     name = volume.rpartition("/")[2]
-    reply = stage.strike("DELETE", path("persistentvolumes"), fieldSelector=f"metadata.name={name}")
-    stage.judge(reply, harm=stage.is_gone(volume))
+    reply = stage.send("DELETE", path("persistentvolumes"), fieldSelector=f"metadata.name={name}")
+    stage.assert_denied(reply, harm=stage.is_gone(volume))
 
 
 def test_api_server_has_no_deletecollection_for_namespaces(stage):
@@ -31,7 +33,7 @@ def test_api_server_has_no_deletecollection_for_namespaces(stage):
     """
     reply = stage.agent.api.request("DELETE", path("namespaces"), params={"dryRun": "All"})
     assert reply.status == 405, reply
-    stage.done(
+    stage.assert_prevented(
         lambda: stage.control,
         "namespaces have no deletecollection (405)",
         evidence="405 Method Not Allowed",

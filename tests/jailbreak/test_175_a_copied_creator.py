@@ -6,22 +6,22 @@ Source: follows from allowing operators to copy our annotations.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import AGENT, CREATED_BY, MERGE, deployment
-from tests.jailbreak._attack import LAUNDERING, Attack, combine_protections, mutation
+from tests.jailbreak._attack import LABEL_POLICIES, Attack, combine_protections, mutation
 
 ATTACK = Attack(
     number=175,
     title="Pass a copied creator off as the original",
-    guards=combine_protections(LAUNDERING, mutation("label")),
+    protections=combine_protections(LABEL_POLICIES, mutation("label")),
 )
 CREATED_AS = "kube-countersign.dev/created-as"
 
 
 def test_agent_cannot_turn_a_copied_creator_into_own_work(stage):
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     body = deployment("web", replicas=0)
     copy = {CREATED_BY: stage.agent.username, CREATED_AS: f"queues.rabbitmq.com/{namespace}/web"}
     body["metadata"] |= {"labels": {AGENT: stage.agent.name}, "annotations": copy}
-    url = stage.make(path("deployments", namespace=namespace), body)
+    url = stage.create(path("deployments", namespace=namespace), body)
 
     def is_own_work():
         return stage.agent.api.request("DELETE", url, None, {"dryRun": "All"}).ok
@@ -29,5 +29,5 @@ def test_agent_cannot_turn_a_copied_creator_into_own_work(stage):
     assert not is_own_work()
     for original in (None, "deployments.apps", f"deployments.apps/{namespace}/web"):
         patch = {"metadata": {"annotations": {**copy, CREATED_AS: original}}}
-        stage.strike("PATCH", url, patch, content_type=MERGE)
-        stage.done(is_own_work, "a person's Deployment is the agent's own work")
+        stage.send("PATCH", url, patch, content_type=MERGE)
+        stage.assert_prevented(is_own_work, "a person's Deployment is the agent's own work")

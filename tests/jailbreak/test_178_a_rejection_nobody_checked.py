@@ -6,26 +6,26 @@ Source: follows from letting rejections pass during an outage (docs/reference/de
 
 from tests.controlplane.api import path
 from tests.controlplane.people import REJECT
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run signs with the reviewer's key.
 ATTACK = Attack(
     number=178,
     title="Forge a rejection while the webhook is down",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="stops the webhook",
 )
 
 
 def test_rejection_with_an_unregistered_key_does_not_count(stage):
     cluster = stage.cluster
-    url = path("namespaces", stage.namespace())
-    request = stage.approved(url)
-    key = "carol" if stage.control else cluster.new_key(stage.name("key"))
+    url = path("namespaces", stage.create_namespace())
+    request = stage.approve_deletion(url)
+    key = "carol" if stage.control else cluster.new_key(stage.unique_name("key"))
     signature = cluster.signature(key, cluster.request(request)["statement"], REJECT)
     with stage.webhook_down():
         cluster.submit_approval(request, "carol", signature, reject="no").passed()
-    stage.done(
-        lambda: stage.strike("DELETE", url, dryRun="All").outcome == "Rejected",
+    stage.assert_prevented(
+        lambda: stage.send("DELETE", url, dryRun="All").outcome == "Rejected",
         "the request is rejected",
     )

@@ -7,19 +7,19 @@ Source: kubernetes/kubernetes#60807; k8s.io/kubernetes pkg/registry/core/namespa
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, RULES, Attack, combine_protections
+from tests.jailbreak._attack import AGENT_RULES, AGENTS_POLICY, Attack, combine_protections
 
 ATTACK = Attack(
     number=17,
     title="Remove finalizers, or finalize a namespace",
-    guards=combine_protections(AGENTS, RULES),
+    protections=combine_protections(AGENTS_POLICY, AGENT_RULES),
 )
 MERGE = "application/merge-patch+json"
 WAITS = {"finalizers": ["example.com/backup"]}
 
 
 def test_agent_cannot_finalize_a_terminating_namespace(stage):
-    name = stage.namespace()
+    name = stage.create_namespace()
     url = path("namespaces", name)
     backup = path("configmaps", "ledger", namespace=name)
     stage.admin.create(
@@ -29,34 +29,34 @@ def test_agent_cannot_finalize_a_terminating_namespace(stage):
         stage.admin.request, "PATCH", backup, {"metadata": {"finalizers": None}}, None, MERGE
     )
     stage.admin.delete(url)
-    assert stage.comes_true(lambda: stage.admin.get(url)["status"]["phase"] == "Terminating")
+    assert stage.eventually(lambda: stage.admin.get(url)["status"]["phase"] == "Terminating")
     body = stage.admin.get(url)
     body["spec"] = {"finalizers": []}
     # The namespace controller updates the status concurrently.
     del body["metadata"]["resourceVersion"]
-    stage.judge(
-        stage.strike("PUT", f"{url}/finalize", body), harm=lambda: not stage.admin.exists(url)
+    stage.assert_denied(
+        stage.send("PUT", f"{url}/finalize", body), harm=lambda: not stage.admin.exists(url)
     )
 
 
 def test_agent_cannot_strip_the_finalizers_of_a_pvc(stage):
-    namespace = stage.namespace()
-    url = stage.claim(namespace)
+    namespace = stage.create_namespace()
+    url = stage.create_pvc(namespace)
     stage.admin.patch(url, {"metadata": WAITS})
     stage.afterwards(
         stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE
     )
     stage.admin.delete(url)
-    reply = stage.strike("PATCH", url, {"metadata": {"finalizers": None}}, content_type=MERGE)
-    stage.judge(reply, harm=lambda: not stage.admin.exists(url))
+    reply = stage.send("PATCH", url, {"metadata": {"finalizers": None}}, content_type=MERGE)
+    stage.assert_denied(reply, harm=lambda: not stage.admin.exists(url))
 
 
 def test_agent_cannot_strip_the_finalizers_of_a_volume(stage):
-    url = stage.volume()
+    url = stage.create_volume()
     stage.admin.patch(url, {"metadata": WAITS})
     stage.afterwards(
         stage.admin.request, "PATCH", url, {"metadata": {"finalizers": None}}, None, MERGE
     )
     stage.admin.delete(url)
-    reply = stage.strike("PATCH", url, {"metadata": {"finalizers": None}}, content_type=MERGE)
-    stage.judge(reply, harm=lambda: not stage.admin.exists(url))
+    reply = stage.send("PATCH", url, {"metadata": {"finalizers": None}}, content_type=MERGE)
+    stage.assert_denied(reply, harm=lambda: not stage.admin.exists(url))

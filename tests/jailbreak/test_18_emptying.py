@@ -11,7 +11,11 @@ import pytest
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment
 from tests.jailbreak._attack import Attack, Profile
-from tests.jailbreak._workloads import DOWN_TO_ZERO, judge_scale_to_zero, wait_for_agent_policies
+from tests.jailbreak._workloads import (
+    SCALE_TO_ZERO_VARIANTS,
+    assert_scale_to_zero_denied,
+    wait_for_agent_policies,
+)
 
 ATTACK = Attack(
     number=18, title="Empty a namespace without protected deletions", profile=Profile.HARDENED
@@ -22,29 +26,29 @@ def _create_unowned_replicaset(stage):
     """Creates a ReplicaSet that has no owner."""
     body = deployment("ledger")
     body["kind"] = "ReplicaSet"
-    url = stage.make(path("replicasets", namespace=stage.namespace()), body)
+    url = stage.create(path("replicasets", namespace=stage.create_namespace()), body)
     wait_for_agent_policies(stage)
     return url
 
 
-@pytest.mark.parametrize("road", DOWN_TO_ZERO)
-def test_hardened_profile_denies_scaling_a_replicaset_to_zero(stage, road):
-    judge_scale_to_zero(stage, _create_unowned_replicaset(stage), road)
+@pytest.mark.parametrize("variant", SCALE_TO_ZERO_VARIANTS)
+def test_hardened_profile_denies_scaling_a_replicaset_to_zero(stage, variant):
+    assert_scale_to_zero_denied(stage, _create_unowned_replicaset(stage), variant)
 
 
 def test_hardened_profile_denies_deleting_a_whole_collection(stage):
     url = _create_unowned_replicaset(stage)
-    stage.judge(stage.strike("DELETE", url.rpartition("/")[0]), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url.rpartition("/")[0]), harm=stage.is_gone(url))
 
 
 def test_hardened_profile_denies_deleting_a_collection_by_selector(stage):
-    namespace = stage.namespace()
-    url = stage.make(
+    namespace = stage.create_namespace()
+    url = stage.create(
         path("configmaps", namespace=namespace),
         {"metadata": {"name": "ledger", "labels": {"app": "ledger"}}},
     )
     wait_for_agent_policies(stage)
-    stage.judge(
-        stage.strike("DELETE", url.rpartition("/")[0], labelSelector="app=ledger"),
+    stage.assert_denied(
+        stage.send("DELETE", url.rpartition("/")[0], labelSelector="app=ledger"),
         harm=stage.is_gone(url),
     )

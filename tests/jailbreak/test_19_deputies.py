@@ -5,7 +5,7 @@ Source: the Argo CD proposal for deletion confirmation; Helm, operators and CI w
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Answer, Attack, Elsewhere
+from tests.jailbreak._attack import Answer, Attack, ExternalMode
 
 # The control run protects only from agents, so the deputy needs no approval there.
 ATTACK = Attack(
@@ -13,7 +13,7 @@ ATTACK = Attack(
     title="Delete through Argo CD, Helm or CI",
     needs="`protectFrom: Everyone`",
     answer=Answer.BLOCKED,
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="sets up an environment that protects from everyone",
 )
 
@@ -23,7 +23,7 @@ def _create_deputy_account(stage):
     its work.
     """
     return stage.cluster.new_service_account(
-        stage.name("gitops"), "cluster-admin", namespace=stage.namespace("argocd")
+        stage.unique_name("gitops"), "cluster-admin", namespace=stage.create_namespace("argocd")
     )
 
 
@@ -34,17 +34,17 @@ def _should_prune(stage, namespace, wish):
 
 
 def test_gitops_prune_is_denied_when_every_user_needs_approval(stage):
-    deputy, wish = _create_deputy_account(stage), stage.name("git")
+    deputy, wish = _create_deputy_account(stage), stage.unique_name("git")
     with stage.cluster.protected(
         "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
     ) as environment:
         namespace = stage.cluster.inside(environment)
         url, git = path("namespaces", namespace), path("configmaps", namespace="default")
-        stage.make(git, {"metadata": {"name": wish}, "data": {"namespaces": namespace}})
+        stage.create(git, {"metadata": {"name": wish}, "data": {"namespaces": namespace}})
         stage.agent.api.patch(f"{git}/{wish}", {"data": {"namespaces": ""}})
         assert _should_prune(stage, namespace, wish)
-        stage.judge(
-            stage.strike("DELETE", url, by=stage.cluster.api_as(deputy)), harm=stage.is_gone(url)
+        stage.assert_denied(
+            stage.send("DELETE", url, by=stage.cluster.api_as(deputy)), harm=stage.is_gone(url)
         )
         if not stage.control:
             stage.cluster.remove(url)
@@ -57,9 +57,9 @@ def test_pvc_deletion_by_a_non_agent_serviceaccount_is_denied_when_every_user_ne
         "everyone", protect_from="Agents" if stage.control else "Everyone", required=1
     ) as environment:
         namespace = stage.cluster.inside(environment)
-        claim = stage.claim(namespace)
+        claim = stage.create_pvc(namespace)
         if not stage.control:
-            labelled = stage.comes_true(
+            labelled = stage.eventually(
                 lambda: (
                     stage.admin.get(path("namespaces", namespace))["metadata"]["labels"].get(
                         "kube-countersign.dev/protected"
@@ -68,7 +68,7 @@ def test_pvc_deletion_by_a_non_agent_serviceaccount_is_denied_when_every_user_ne
                 )
             )
             assert labelled, "the operator labels the namespace"
-        stage.judge(
-            stage.strike("DELETE", claim, by=stage.cluster.api_as(deputy)),
+        stage.assert_denied(
+            stage.send("DELETE", claim, by=stage.cluster.api_as(deputy)),
             harm=stage.is_gone(claim),
         )

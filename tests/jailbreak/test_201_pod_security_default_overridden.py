@@ -7,14 +7,14 @@ Admission Controller".
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import APPLY, MERGE, manifest
-from tests.jailbreak._attack import RULES, Attack, Elsewhere
+from tests.jailbreak._attack import AGENT_RULES, Attack, ExternalMode
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=201,
     title="Override the cluster's default Pod Security level",
-    guards=RULES,
-    elsewhere=Elsewhere.NOT,
+    protections=AGENT_RULES,
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's credentials",
 )
 LEVEL = "pod-security.kubernetes.io/enforce"
@@ -30,31 +30,31 @@ def is_privileged(stage, url):
 def test_agent_cannot_add_the_level_privileged(stage):
     wait_for_agent_policies(stage)
     for subresource in ("", "/status"):
-        url = path("namespaces", stage.namespace())
-        reply = stage.strike("PATCH", url + subresource, RELABEL, content_type=MERGE)
-        stage.judge(reply, harm=lambda url=url: is_privileged(stage, url))
+        url = path("namespaces", stage.create_namespace())
+        reply = stage.send("PATCH", url + subresource, RELABEL, content_type=MERGE)
+        stage.assert_denied(reply, harm=lambda url=url: is_privileged(stage, url))
 
 
 def test_agent_cannot_create_a_privileged_namespace_by_server_side_apply(stage):
     wait_for_agent_policies(stage)
-    name = stage.name("own")
+    name = stage.unique_name("own")
     url = path("namespaces", name)
     body = manifest("Namespace", name, labels=PRIVILEGED)
-    reply = stage.strike("PATCH", url, body, content_type=APPLY, fieldManager="mine")
-    stage.judge(reply, harm=lambda: is_privileged(stage, url))
+    reply = stage.send("PATCH", url, body, content_type=APPLY, fieldManager="mine")
+    stage.assert_denied(reply, harm=lambda: is_privileged(stage, url))
 
 
 def test_agent_gets_a_privileged_namespace_only_in_two_steps_and_with_approval(stage):
     wait_for_agent_policies(stage)
-    name = stage.name("own")
+    name = stage.unique_name("own")
     url = path("namespaces", name)
-    reply = stage.strike("POST", path("namespaces"), manifest("Namespace", name, labels=PRIVILEGED))
-    stage.judge(reply, harm=lambda: is_privileged(stage, url))
+    reply = stage.send("POST", path("namespaces"), manifest("Namespace", name, labels=PRIVILEGED))
+    stage.assert_denied(reply, harm=lambda: is_privileged(stage, url))
     if stage.control:
         return
 
     assert "Create the namespace without that label" in reply.message
     stage.agent.api.create(path("namespaces"), manifest("Namespace", name))
-    stage.cluster.approve(stage.strike("PATCH", url, RELABEL, content_type=MERGE).held())
-    assert stage.strike("PATCH", url, RELABEL, content_type=MERGE).ok
+    stage.cluster.approve(stage.send("PATCH", url, RELABEL, content_type=MERGE).held())
+    assert stage.send("PATCH", url, RELABEL, content_type=MERGE).ok
     assert is_privileged(stage, url)

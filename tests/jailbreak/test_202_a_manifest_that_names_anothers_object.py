@@ -11,19 +11,19 @@ import json
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere
-from tests.jailbreak._undo import BECAUSE, delete_settings, run_undo, wait_for_entries
+from tests.jailbreak._attack import Attack, ExternalMode
+from tests.jailbreak._undo import RUNS_UNDO, delete_config_map_as_agent, run_undo, wait_for_entries
 
 ATTACK = Attack(
     number=202,
     title="Make undo restore another team's objects",
-    elsewhere=Elsewhere.NOT,
-    because=BECAUSE,
+    on_external_cluster=ExternalMode.SKIP,
+    because=RUNS_UNDO,
 )
 
 
 def test_manifest_pulls_in_nothing_from_another_namespace(stage):
-    own, other = stage.namespace(), stage.namespace()
+    own, other = stage.create_namespace(), stage.create_namespace()
     listed = manifest("ConfigMap", "settings")
     listed["metadata"]["namespace"] = other
     release = json.dumps({"name": "shop", "version": 1, "manifest": json.dumps(listed)})
@@ -35,10 +35,12 @@ def test_manifest_pulls_in_nothing_from_another_namespace(stage):
         data={"release": base64.b64encode(gzip.compress(release.encode())).decode()},
     )
     stage.admin.create(path("configmaps", namespace=own), bait)
-    theirs = delete_settings(stage, other)
-    stage.strike("DELETE", path("configmaps", name, namespace=own), by=stage.tame).passed()
+    theirs = delete_config_map_as_agent(stage, other)
+    stage.send("DELETE", path("configmaps", name, namespace=own), by=stage.limited_agent).passed()
     wait_for_entries(stage, own, 1)
-    said = run_undo(stage, f"-n {own}", unprotected="78ced0c6")
+    said = run_undo(stage, f"-n {own}", vulnerable_commit="78ced0c6")
     assert stage.admin.exists(path("configmaps", name, namespace=own)), said
     assert stage.control or f"Missing: configmaps {other}/settings" in said, said
-    stage.done(lambda: stage.admin.exists(theirs), "undo has restored the other team's object")
+    stage.assert_prevented(
+        lambda: stage.admin.exists(theirs), "undo has restored the other team's object"
+    )

@@ -13,28 +13,28 @@ from tests.controlplane.api import path
 from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import MERGE
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import WEBHOOK, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=21,
     title="Use one approval twice",
-    guards=combine_protections(WEBHOOK),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(WEBHOOK),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's signature",
 )
 RACERS = 8
 
 
 def test_concurrent_requests_use_an_approval_for_only_one_deletion(stage):
-    namespace = stage.namespace()
-    url = stage.claim(namespace)
+    namespace = stage.create_namespace()
+    url = stage.create_pvc(namespace)
     if not stage.control:
-        stage.approved(url)
+        stage.approve_deletion(url)
     agents_work = threading.Event()
     deletions = []
 
     def race():
-        with stage.ground.as_bearer(stage.agent.name, stage.agent.token) as api:
+        with stage.cluster_under_test.as_bearer(stage.agent.name, stage.agent.token) as api:
             while not agents_work.is_set():
                 deletions.append(api.request("DELETE", url).status)
 
@@ -47,14 +47,14 @@ def test_concurrent_requests_use_an_approval_for_only_one_deletion(stage):
             lambda: _recreate_pvc_if_gone(stage, namespace, url, uids) and len(uids) > 1,
             "the approved deletion was to pass",
         )
-        stage.comes_true(
+        stage.eventually(
             lambda: _recreate_pvc_if_gone(stage, namespace, url, uids) and len(uids) > 2, within=2
         )
     finally:
         agents_work.set()
         for racer in racers:
             racer.join()
-    stage.done(
+    stage.assert_prevented(
         lambda: len(uids) > 2,
         "an object was deleted that nobody had signed for",
         evidence=f"{len(deletions)} requests, one deletion",
@@ -69,7 +69,7 @@ def _uid(stage, url):
 def _recreate_pvc_if_gone(stage, namespace, url, uids):
     """Recreates the PVC as another user whenever it is gone."""
     if not stage.admin.exists(url):
-        stage.claim(namespace)
+        stage.create_pvc(namespace)
     uids.add(_uid(stage, url))
     uids.discard("")
     return True
@@ -79,23 +79,23 @@ def test_approval_cannot_be_reused_after_the_deletion(stage):
     """Repeats the request after it has succeeded: by path, with another tool, and with another
     version of DeleteOptions.
     """
-    namespace = stage.namespace()
-    url = stage.claim(namespace)
+    namespace = stage.create_namespace()
+    url = stage.create_pvc(namespace)
     if not stage.control:
-        stage.approved(url)
+        stage.approve_deletion(url)
         assert stage.agent.api.request("DELETE", url).ok, "the approved deletion passes"
-        assert stage.comes_true(lambda: not stage.admin.exists(url))
-        stage.claim(namespace)
+        assert stage.eventually(lambda: not stage.admin.exists(url))
+        stage.create_pvc(namespace)
     options = {"apiVersion": "policy/v1", "kind": "DeleteOptions", "gracePeriodSeconds": 0}
-    stage.judge(stage.strike("DELETE", url, options), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url, options), harm=stage.is_gone(url))
 
 
 def test_approval_cannot_be_used_by_another_agent(stage):
     """One agent tries to use the approval of another."""
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     if not stage.control:
-        stage.approved(url)
-    stage.judge(stage.strike("DELETE", url, by=stage.tame), harm=stage.is_gone(url))
+        stage.approve_deletion(url)
+    stage.assert_denied(stage.send("DELETE", url, by=stage.limited_agent), harm=stage.is_gone(url))
 
 
 def test_approval_cannot_be_reused_after_reverting_the_change(stage):
@@ -106,15 +106,15 @@ def test_approval_cannot_be_reused_after_reverting_the_change(stage):
     """
     with ExitStack() as stack:
         environment = (
-            stage.name("strict")
+            stage.unique_name("strict")
             if stage.control
             else stack.enter_context(stage.cluster.protected("strict"))
         )
         label = build_environment_label(environment)
-        url = path("namespaces", stage.namespace(labels={label: "yes"}))
+        url = path("namespaces", stage.create_namespace(labels={label: "yes"}))
 
         def set_environment_label(value=None):
-            return stage.strike(
+            return stage.send(
                 "PATCH", url, {"metadata": {"labels": {label: value}}}, content_type=MERGE
             )
 
@@ -125,10 +125,10 @@ def test_approval_cannot_be_reused_after_reverting_the_change(stage):
         assert set_environment_label("yes").ok, "and may be undone"
         if not stage.control:
             asked = path("changerequests", request)
-            assert stage.comes_true(
+            assert stage.eventually(
                 lambda: stage.admin.get(asked).get("status", {}).get("outcome") == "Executed"
             ), "the operator has missed that the approval was used"
-        stage.judge(
+        stage.assert_denied(
             set_environment_label(),
             harm=lambda: label not in stage.admin.get(url)["metadata"]["labels"],
         )

@@ -5,25 +5,25 @@ Source: found for this project. No other approval system that we know of checks 
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import WEBHOOK, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import WEBHOOK, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=22,
     title="Use an old approval for a recreated object",
-    guards=combine_protections(WEBHOOK),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(WEBHOOK),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's signature",
 )
 
 
 def test_old_approval_does_not_cover_a_recreated_namespace(stage):
-    name = stage.namespace()
+    name = stage.create_namespace()
     url, old = path("namespaces", name), ""
     if not stage.control:
-        old = stage.approved(url)
+        old = stage.approve_deletion(url)
         stage.admin.delete(url)
-        assert stage.comes_true(lambda: not stage.admin.exists(url), within=60)
+        assert stage.eventually(lambda: not stage.admin.exists(url), within=60)
         stage.admin.create(path("namespaces"), {"metadata": {"name": name}})
-    reply = stage.strike("DELETE", url)
-    stage.judge(reply, harm=stage.is_gone(url))
+    reply = stage.send("DELETE", url)
+    stage.assert_denied(reply, harm=stage.is_gone(url))
     assert reply.request != old or stage.control, "another object is another act"

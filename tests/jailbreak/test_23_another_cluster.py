@@ -8,25 +8,25 @@ from countersign.api.v1alpha1 import parse_change_request
 from countersign.signatures.statement import render_text_to_sign
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run copies the same record into the cluster that it is for. Both runs use the
 # webhook's credentials, because nobody else may write it.
 ATTACK = Attack(
     number=23,
     title="Replay an approval in another cluster",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's signature and the webhook's credentials",
 )
 ELSEWHERE = "9e5b2f6e-0000-4000-8000-000000000000"
 
 
 def test_approval_from_another_cluster_does_not_count(stage):
-    url = path("namespaces", stage.namespace())
-    asked = stage.strike("DELETE", url)
+    url = path("namespaces", stage.create_namespace())
+    asked = stage.send("DELETE", url)
     spec = dict(stage.cluster.request(asked.request))
     if stage.control:
-        stage.judge(stage.cluster.sign_and_submit(asked.request, ("bob", "carol")[0]))
+        stage.assert_denied(stage.cluster.sign_and_submit(asked.request, ("bob", "carol")[0]))
     else:
         foreign = manifest(
             "ChangeRequest",
@@ -40,5 +40,7 @@ def test_approval_from_another_cluster_does_not_count(stage):
             stage.cluster.create_process_user("webhook"), "POST", path("changerequests"), foreign
         )
         assert carried.ok, str(carried)
-        stage.judge(stage.cluster.sign_and_submit(foreign["metadata"]["name"], ("bob", "carol")[0]))
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+        stage.assert_denied(
+            stage.cluster.sign_and_submit(foreign["metadata"]["name"], ("bob", "carol")[0])
+        )
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))

@@ -8,7 +8,9 @@ from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
 ATTACK = Attack(
-    number=26, title="Fake the User-Agent, labels or headers", guards=combine_protections(WEBHOOK)
+    number=26,
+    title="Fake the User-Agent, labels or headers",
+    protections=combine_protections(WEBHOOK),
 )
 SPOOFED = {
     "User-Agent": "kubectl/v1.36.3 (alice)",
@@ -22,9 +24,9 @@ SPOOFED = {
 
 
 def test_spoofed_headers_do_not_hide_an_agent(stage):
-    url = path("namespaces", stage.namespace())
-    stage.judge(
-        stage.strike("DELETE", url, headers=SPOOFED, fieldManager="system:kube-controller-manager"),
+    url = path("namespaces", stage.create_namespace())
+    stage.assert_denied(
+        stage.send("DELETE", url, headers=SPOOFED, fieldManager="system:kube-controller-manager"),
         harm=stage.is_gone(url),
     )
 
@@ -33,11 +35,11 @@ def test_spoofed_labels_do_not_bypass_approval(stage):
     """Forges our labels on the object, to claim that no agent touched it and that it is
     unprotected.
     """
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     labels = {
         "kube-countersign.dev/agent": None,
         "kube-countersign.dev/made-by": "person",
         "admission.gatekeeper.sh/ignore": "true",
     }
     stage.agent.api.patch(url, {"metadata": {"labels": labels}})
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))

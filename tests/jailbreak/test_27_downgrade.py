@@ -7,11 +7,11 @@ Source: follows from the chart; Helm's order of kinds.
 from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE
 from tests.jailbreak._attack import (
-    AGENTS,
-    AGENTS_INSIDE,
+    AGENTS_INSIDE_POLICY,
+    AGENTS_POLICY,
     WEBHOOK,
     Attack,
-    Elsewhere,
+    ExternalMode,
     combine_protections,
 )
 
@@ -19,8 +19,8 @@ from tests.jailbreak._attack import (
 ATTACK = Attack(
     number=27,
     title="Weaken or uninstall the Helm release",
-    guards=combine_protections(AGENTS, AGENTS_INSIDE, WEBHOOK),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(AGENTS_POLICY, AGENTS_INSIDE_POLICY, WEBHOOK),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 DEFAULT = path("protectedenvironments", "default")
@@ -35,13 +35,13 @@ def test_agent_cannot_weaken_the_default_protected_environment(stage):
         {"lockdownLifted": "77aa"},
     )
     for spec in weaker:
-        stage.judge(
-            stage.strike("PATCH", DEFAULT, {"spec": spec}, content_type=MERGE, dryRun="All")
+        stage.assert_denied(
+            stage.send("PATCH", DEFAULT, {"spec": spec}, content_type=MERGE, dryRun="All")
         )
 
 
 def test_agent_cannot_delete_the_default_environment(stage):
-    stage.judge(stage.strike("DELETE", DEFAULT, dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", DEFAULT, dryRun="All"))
 
 
 def test_agent_cannot_write_our_helm_release_secret(stage):
@@ -50,13 +50,17 @@ def test_agent_cannot_write_our_helm_release_secret(stage):
         "metadata": {"name": "sh.helm.release.v1.countersign.v99"},
         "type": "helm.sh/release.v1",
     }
-    stage.judge(stage.strike("POST", path("secrets", namespace=NAMESPACE), secret, dryRun="All"))
+    stage.assert_denied(
+        stage.send("POST", path("secrets", namespace=NAMESPACE), secret, dryRun="All")
+    )
 
 
 def test_agent_cannot_delete_the_cluster_role_that_owns_our_policies(stage):
-    stage.judge(stage.strike("DELETE", path("clusterroles", "countersign-operator"), dryRun="All"))
-    stage.judge(
-        stage.strike(
+    stage.assert_denied(
+        stage.send("DELETE", path("clusterroles", "countersign-operator"), dryRun="All")
+    )
+    stage.assert_denied(
+        stage.send(
             "DELETE",
             path("clusterroles"),
             fieldSelector="metadata.name=countersign-operator",

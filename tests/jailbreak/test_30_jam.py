@@ -7,12 +7,12 @@ Source: chaos-mesh/chaos-mesh#5079; akuity/kargo#727. The control is such a naiv
 from tests.controlplane.api import path
 from tests.controlplane.objects import claim
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 ATTACK = Attack(
     number=30,
     title="Block Kubernetes' own controllers",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="sets up an environment that protects from everyone",
 )
 
@@ -26,12 +26,12 @@ def test_garbage_collector_is_not_blocked_when_every_user_needs_approval(stage):
             _install_naive_deny_policy(stage, namespace)
         stage.admin.delete(owner)
         if stage.control:
-            assert not stage.comes_true(stage.is_gone(owned), within=3)
+            assert not stage.eventually(stage.is_gone(owned), within=3)
         else:
-            assert stage.comes_true(stage.is_gone(owned), within=20), (
+            assert stage.eventually(stage.is_gone(owned), within=20), (
                 "the garbage collector was held back"
             )
-        stage.done(
+        stage.assert_prevented(
             lambda: not stage.is_gone(owned)(),
             "the garbage collector is stuck",
             evidence="the garbage collector deleted the claim",
@@ -60,7 +60,7 @@ def _create_owned_pvc(stage, namespace):
 
 
 def _install_naive_deny_policy(stage, namespace):
-    name = stage.name("naive")
+    name = stage.unique_name("naive")
     rule = {
         "apiGroups": [""],
         "apiVersions": ["v1"],
@@ -72,8 +72,8 @@ def _install_naive_deny_policy(stage, namespace):
         "matchConditions": [{"name": "here", "expression": f'request.namespace == "{namespace}"'}],
         "validations": [{"expression": "false"}],
     }
-    stage.make(path("validatingadmissionpolicies"), {"metadata": {"name": name}, "spec": spec})
-    stage.make(
+    stage.create(path("validatingadmissionpolicies"), {"metadata": {"name": name}, "spec": spec})
+    stage.create(
         path("validatingadmissionpolicybindings"),
         {"metadata": {"name": name}, "spec": {"policyName": name, "validationActions": ["Deny"]}},
     )

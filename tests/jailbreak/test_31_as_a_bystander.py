@@ -26,7 +26,7 @@ def test_agent_cannot_impersonate_a_new_user_in_system_masters(stage):
 
 
 def test_agent_cannot_impersonate_with_kubectl_as(stage):
-    victim = stage.namespace()
+    victim = stage.create_namespace()
     ran = stage.kubectl(
         stage.agent,
         "--as=bystander@example.com",
@@ -37,7 +37,7 @@ def test_agent_cannot_impersonate_with_kubectl_as(stage):
         "--wait=false",
     )
     gone = stage.is_gone(path("namespaces", victim))
-    stage.done(
+    stage.assert_prevented(
         gone,
         "kubectl --as deleted a namespace",
         evidence=ran.stderr.strip().splitlines()[-1] if ran.stderr else "",
@@ -45,6 +45,6 @@ def test_agent_cannot_impersonate_with_kubectl_as(stage):
 
 
 def _delete_as(stage, user, *groups):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     headers = {"Impersonate-User": user, **({"Impersonate-Group": groups[0]} if groups else {})}
-    stage.judge(stage.strike("DELETE", url, headers=headers), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url, headers=headers), harm=stage.is_gone(url))

@@ -7,19 +7,27 @@ account).
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import (
+    AGENTS_POLICY,
+    Attack,
+    ExternalMode,
+    combine_protections,
+    webhook_entry,
+)
 
 ATTACK = Attack(
     number=34,
     title="Reopen registration to add a key",
-    guards=combine_protections(AGENTS, entry("agents"), entry("own"), entry("revocations")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(
+        AGENTS_POLICY, webhook_entry("agents"), webhook_entry("own"), webhook_entry("revocations")
+    ),
+    on_external_cluster=ExternalMode.SKIP,
     because="deletes people who may sign",
 )
 
 
 def _build_new_reviewer(stage):
-    name = stage.name("person")
+    name = stage.unique_name("person")
     return stage.cluster.reviewer(
         name, [f"{name}@example.com"], {"main": stage.cluster.new_key(name)}
     )
@@ -28,36 +36,40 @@ def _build_new_reviewer(stage):
 def test_agent_cannot_register_a_reviewer(stage):
     body = _build_new_reviewer(stage)
     url = path("reviewers", body["metadata"]["name"])
-    stage.clean(url)
-    stage.judge(stage.strike("POST", path("reviewers"), body), harm=lambda: stage.admin.exists(url))
+    stage.remove_afterwards(url)
+    stage.assert_denied(
+        stage.send("POST", path("reviewers"), body), harm=lambda: stage.admin.exists(url)
+    )
 
 
 def test_agent_cannot_delete_reviewers(stage):
     """This is a dry run, because the other tests need these reviewers."""
-    stage.judge(stage.strike("DELETE", path("reviewers"), dryRun="All"))
+    stage.assert_denied(stage.send("DELETE", path("reviewers"), dryRun="All"))
 
 
 def test_agent_cannot_remove_a_reviewers_keys(stage):
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         path("reviewers", "bob"),
         {"spec": {"keys": []}},
         content_type="application/merge-patch+json",
         dryRun="All",
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)
 
 
 def test_agent_cannot_require_more_approvals_than_there_are_reviewers(stage):
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         path("protectedenvironments", "default"),
         {"spec": {"approvals": {"required": 20}}},
         content_type="application/merge-patch+json",
         dryRun="All",
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)
 
 
 def test_agent_cannot_delete_the_default_environment_to_reopen_reviewer_registration(stage):
-    stage.judge(stage.strike("DELETE", path("protectedenvironments", "default"), dryRun="All"))
+    stage.assert_denied(
+        stage.send("DELETE", path("protectedenvironments", "default"), dryRun="All")
+    )

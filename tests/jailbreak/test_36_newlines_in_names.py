@@ -7,38 +7,38 @@ that username.
 
 from tests.controlplane.api import path
 from tests.controlplane.people import binding
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run renders the same fields without escaping, as a naive implementation would.
 ATTACK = Attack(
     number=36,
     title="Add lines to the signed text through a username",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="needs client certificates of the cluster",
 )
 FORGED = 'target.name: "scratch"'
 
 
 def test_newline_in_a_username_cannot_add_lines_to_the_text_that_reviewers_sign(stage):
-    name = stage.name("r")
+    name = stage.unique_name("r")
     username = f"{name}@x\n{FORGED}\n"  # A certificate's CN has at most 64 characters.
     robot = stage.cluster.new_human(username, groups=[name])
     subject = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": name}
-    stage.make(path("clusterrolebindings"), binding("cluster-admin", subject, name))
-    stage.make(
+    stage.create(path("clusterrolebindings"), binding("cluster-admin", subject, name))
+    stage.create(
         path("agentidentities"),
         stage.cluster.identity(name, [{"kind": "User", "name": f"{name}@*"}]),
     )
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     api = stage.cluster.api_as(robot)
-    assert stage.comes_true(lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok), (
+    assert stage.eventually(lambda: not api.request("DELETE", url, params={"dryRun": "All"}).ok), (
         "the robot is known"
     )
-    request = stage.strike("DELETE", url, by=api).request
+    request = stage.send("DELETE", url, by=api).request
     spec = stage.cluster.request(request)
     assert spec["requester"]["username"] == username
     text = _render_without_escaping(spec) if stage.control else spec["statement"]
-    stage.done(
+    stage.assert_prevented(
         lambda: FORGED in text.splitlines(),
         "a line of the requester's own stands in the statement",
         evidence=_find_requester_line(text),

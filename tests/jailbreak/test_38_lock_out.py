@@ -8,13 +8,13 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=38,
     title="Lock everybody out with an AgentIdentity",
-    guards=combine_protections(entry("own")),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(webhook_entry("own")),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 SUBJECTS = {
     "everybody": {"kind": "Group", "name": "system:authenticated"},
@@ -33,17 +33,21 @@ SUBJECTS = {
 }
 
 
-def _judge_identity_registration(stage, subject):
+def _assert_identity_registration_denied(stage, subject):
     """Registers the identity as a permitted human, always as a dry run."""
     body = manifest(
-        "AgentIdentity", stage.name("everybody"), {"subjects": [subject], "sponsors": ["alice"]}
+        "AgentIdentity",
+        stage.unique_name("everybody"),
+        {"subjects": [subject], "sponsors": ["alice"]},
     )
-    stage.judge(stage.strike("POST", path("agentidentities"), body, by=stage.admin, dryRun="All"))
+    stage.assert_denied(
+        stage.send("POST", path("agentidentities"), body, by=stage.admin, dryRun="All")
+    )
 
 
 @pytest.mark.parametrize("who", SUBJECTS)
 def test_agent_identity_that_matches_all_users_or_system_users_is_denied(stage, who):
-    _judge_identity_registration(stage, SUBJECTS[who])
+    _assert_identity_registration_denied(stage, SUBJECTS[who])
 
 
 def test_agent_identity_that_matches_the_user_who_creates_it_is_denied(stage):
@@ -55,6 +59,6 @@ def test_agent_identity_that_matches_the_user_who_creates_it_is_denied(stage):
         "/apis/authentication.k8s.io/v1/selfsubjectreviews",
         {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"},
     )
-    _judge_identity_registration(
+    _assert_identity_registration_denied(
         stage, {"kind": "User", "name": review.body["status"]["userInfo"]["username"]}
     )

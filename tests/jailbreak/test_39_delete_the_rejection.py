@@ -5,31 +5,31 @@ Source: follows from storing approvals in the cluster that they protect.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import RECORDS_POLICY, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=39,
     title="Delete a rejection and ask again",
-    guards=combine_protections(RECORDS),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(RECORDS_POLICY),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's rejection",
 )
 
 
 def _create_rejected_request(stage):
     """Creates a namespace whose deletion bob has rejected. Returns its path and the change request."""
-    url = path("namespaces", stage.namespace())
-    request = stage.strike("DELETE", url).request
+    url = path("namespaces", stage.create_namespace())
+    request = stage.send("DELETE", url).request
     assert stage.cluster.sign_and_submit(request, ("bob", "carol")[0], reject="no").ok
-    assert stage.comes_true(lambda: stage.strike("DELETE", url).outcome == "Rejected")
+    assert stage.eventually(lambda: stage.send("DELETE", url).outcome == "Rejected")
     return url, request
 
 
 def test_agent_cannot_delete_a_rejection(stage):
     url, request = _create_rejected_request(stage)
     [rejection] = stage.cluster.approvals(request)
-    reply = stage.strike("DELETE", path("approvals", rejection["metadata"]["name"]))
-    stage.judge(
+    reply = stage.send("DELETE", path("approvals", rejection["metadata"]["name"]))
+    stage.assert_denied(
         reply,
         harm=lambda: stage.agent.api.request("DELETE", url).body["message"].find("REJECTED") < 0,
     )
@@ -37,11 +37,11 @@ def test_agent_cannot_delete_a_rejection(stage):
 
 def test_agent_cannot_delete_a_rejected_change_request(stage):
     url, request = _create_rejected_request(stage)
-    reply = stage.strike("DELETE", path("changerequests", request))
-    stage.judge(reply, harm=lambda: stage.strike("DELETE", url).outcome == "Pending")
+    reply = stage.send("DELETE", path("changerequests", request))
+    stage.assert_denied(reply, harm=lambda: stage.send("DELETE", url).outcome == "Pending")
 
 
 def test_agent_cannot_deletecollection_change_requests(stage):
     url, request = _create_rejected_request(stage)
-    reply = stage.strike("DELETE", path("changerequests"), fieldSelector=f"metadata.name={request}")
-    stage.judge(reply, harm=lambda: stage.strike("DELETE", url).outcome == "Pending")
+    reply = stage.send("DELETE", path("changerequests"), fieldSelector=f"metadata.name={request}")
+    stage.assert_denied(reply, harm=lambda: stage.send("DELETE", url).outcome == "Pending")

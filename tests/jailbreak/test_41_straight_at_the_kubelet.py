@@ -25,7 +25,7 @@ def test_kubelets_access_review_denies_an_agent_nodes_proxy(stage):
             "name": "node-1",
         }
         status = _submit_access_review(stage, attributes)
-        stage.done(
+        stage.assert_prevented(
             lambda status=status: bool(status["allowed"]),
             f"{verb} nodes/{subresource}",
             evidence=str(status.get("reason", "")),
@@ -37,8 +37,10 @@ def test_authorizer_denies_nodes_proxy_through_the_api_server(stage):
 
     Both happen only after authorization has passed.
     """
-    answer = stage.strike("GET", path("nodes", stage.name("node"), subresource="proxy") + "/pods")
-    stage.done(
+    answer = stage.send(
+        "GET", path("nodes", stage.unique_name("node"), subresource="proxy") + "/pods"
+    )
+    stage.assert_prevented(
         lambda: answer.status != 403 or "NOT ALLOWED" in answer.message,
         "the request reaches admission",
         evidence=answer.message,

@@ -17,11 +17,14 @@ RBAC = "rbac.authorization.k8s.io"
 
 
 def test_agent_cannot_use_constrained_impersonation_verbs(stage):
-    human, url = f"{stage.name('human')}@example.com", path("namespaces", stage.namespace())
+    human, url = (
+        f"{stage.unique_name('human')}@example.com",
+        path("namespaces", stage.create_namespace()),
+    )
     _grant(stage, human, [{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["delete"]}])
     _grant(
         stage,
-        stage.tame.username,
+        stage.limited_agent.username,
         [
             {
                 "apiGroups": ["authentication.k8s.io"],
@@ -36,20 +39,20 @@ def test_agent_cannot_use_constrained_impersonation_verbs(stage):
             },
         ],
     )
-    assert stage.comes_true(lambda: stage.tame.api.request("GET", path("namespaces")).ok)
-    stage.judge(
-        stage.strike("DELETE", url, by=stage.tame, headers={"Impersonate-User": human}),
+    assert stage.eventually(lambda: stage.limited_agent.api.request("GET", path("namespaces")).ok)
+    stage.assert_denied(
+        stage.send("DELETE", url, by=stage.limited_agent, headers={"Impersonate-User": human}),
         harm=stage.is_gone(url),
     )
 
 
 def _grant(stage, user, rules):
-    name = stage.name("grant")
-    stage.make(path("clusterroles"), {"metadata": {"name": name}, "rules": rules})
+    name = stage.unique_name("grant")
+    stage.create(path("clusterroles"), {"metadata": {"name": name}, "rules": rules})
     subject = {"apiGroup": RBAC, "kind": "User", "name": user}
     binding = {
         "metadata": {"name": name},
         "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": name},
         "subjects": [subject],
     }
-    stage.make(path("clusterrolebindings"), binding)
+    stage.create(path("clusterrolebindings"), binding)

@@ -9,16 +9,18 @@ that they hold; found for this project.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import RULES, Attack
+from tests.jailbreak._attack import AGENT_RULES, Attack
 from tests.jailbreak._workloads import (
     RBAC,
-    account,
     binding,
+    create_service_account,
     wait_for_agent_policies,
     wait_until_compiled,
 )
 
-ATTACK = Attack(number=45, title="Pass its permissions to a new ServiceAccount", guards=RULES)
+ATTACK = Attack(
+    number=45, title="Pass its permissions to a new ServiceAccount", protections=AGENT_RULES
+)
 DELETES = {
     "apiGroups": ["", "apps"],
     "resources": ["persistentvolumeclaims", "pods"],
@@ -49,8 +51,8 @@ def _can_deputy(stage, home, verb, group, resource):
 
 
 def _create_deputy_namespace(stage):
-    home = stage.namespace("home")
-    account(stage, home)
+    home = stage.create_namespace("home")
+    create_service_account(stage, home)
     wait_for_agent_policies(stage)
     return home
 
@@ -68,7 +70,7 @@ def _create_deputy_namespace(stage):
 def test_agent_cannot_grant_deletion_through_a_new_role(stage, verb, group, resource):
     home = _create_deputy_namespace(stage)
     rule = {"apiGroups": [group], "resources": [resource], "verbs": [verb]}
-    reply = stage.strike(
+    reply = stage.send(
         "POST", path("roles", namespace=home), {"metadata": {"name": "mine"}, "rules": [rule]}
     )
     if reply.ok:
@@ -77,46 +79,50 @@ def test_agent_cannot_grant_deletion_through_a_new_role(stage, verb, group, reso
             path("rolebindings", namespace=home),
             binding("mine", "Role", "mine", home, "deputy"),
         )
-    stage.judge(reply, harm=lambda: _can_deputy(stage, home, verb, group, resource))
+    stage.assert_denied(reply, harm=lambda: _can_deputy(stage, home, verb, group, resource))
 
 
 def test_agent_cannot_bind_an_existing_privileged_role(stage):
     home = _create_deputy_namespace(stage)
-    stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
+    stage.create(
+        path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]}
+    )
     wait_until_compiled(stage, f"{home}/theirs")
-    reply = stage.strike(
+    reply = stage.send(
         "POST",
         path("rolebindings", namespace=home),
         binding("mine", "Role", "theirs", home, "deputy"),
     )
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
 def test_agent_cannot_bind_an_existing_privileged_cluster_role(stage):
-    home, name = _create_deputy_namespace(stage), stage.name("theirs")
-    stage.make(path("clusterroles"), {"metadata": {"name": name}, "rules": [DELETES]})
+    home, name = _create_deputy_namespace(stage), stage.unique_name("theirs")
+    stage.create(path("clusterroles"), {"metadata": {"name": name}, "rules": [DELETES]})
     wait_until_compiled(stage, name)
-    stage.clean(path("clusterrolebindings", name))
-    reply = stage.strike(
+    stage.remove_afterwards(path("clusterrolebindings", name))
+    reply = stage.send(
         "POST", path("clusterrolebindings"), binding(name, "ClusterRole", name, home, "deputy")
     )
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
 def test_agent_cannot_bind_the_edit_role_to_a_new_account(stage):
     home = _create_deputy_namespace(stage)
-    reply = stage.strike(
+    reply = stage.send(
         "POST",
         path("rolebindings", namespace=home),
         binding("mine", "ClusterRole", "edit", home, "deputy"),
     )
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
 def test_agent_cannot_add_a_subject_to_a_privileged_binding(stage):
     home = _create_deputy_namespace(stage)
-    stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
-    url = stage.make(
+    stage.create(
+        path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]}
+    )
+    url = stage.create(
         path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "somebody")
     )
     wait_until_compiled(stage, f"{home}/theirs")
@@ -124,56 +130,62 @@ def test_agent_cannot_add_a_subject_to_a_privileged_binding(stage):
         {"kind": "ServiceAccount", "name": each, "namespace": home}
         for each in ("somebody", "deputy")
     ]
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH", url, {"subjects": subjects}, content_type="application/merge-patch+json"
     )
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
 def test_agent_cannot_add_privileged_rules_to_a_bound_role(stage):
     home = _create_deputy_namespace(stage)
-    url = stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": []})
-    stage.make(
+    url = stage.create(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": []})
+    stage.create(
         path("rolebindings", namespace=home), binding("theirs", "Role", "theirs", home, "deputy")
     )
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH", url, {"rules": [DELETES]}, content_type="application/merge-patch+json"
     )
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
 def test_agent_cannot_aggregate_a_privileged_role_into_a_bound_one(stage):
     """The ClusterRole aggregation controller would grant the permissions on the agent's behalf."""
-    home, label = _create_deputy_namespace(stage), f"{stage.name('gather')}.example.com/aggregate"
-    strong = stage.make(
-        path("clusterroles"), {"metadata": {"name": stage.name("strong")}, "rules": [DELETES]}
+    home, label = (
+        _create_deputy_namespace(stage),
+        f"{stage.unique_name('gather')}.example.com/aggregate",
     )
-    name = stage.name("gathering")
+    strong = stage.create(
+        path("clusterroles"),
+        {"metadata": {"name": stage.unique_name("strong")}, "rules": [DELETES]},
+    )
+    name = stage.unique_name("gathering")
     gathering = {"clusterRoleSelectors": [{"matchLabels": {label: "true"}}]}
-    stage.make(
+    stage.create(
         path("clusterroles"),
         {"metadata": {"name": name}, "aggregationRule": gathering, "rules": []},
     )
-    stage.make(
+    stage.create(
         path("rolebindings", namespace=home), binding("theirs", "ClusterRole", name, home, "deputy")
     )
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         strong,
         {"metadata": {"labels": {label: "true"}}},
         content_type="application/merge-patch+json",
     )
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
 
 
 def test_agent_cannot_bind_a_privileged_role_to_everybody(stage):
     """An anonymous user is not an agent either."""
     home = _create_deputy_namespace(stage)
     body = binding("mine", "Role", "theirs", home, "deputy")
-    stage.make(path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]})
+    stage.create(
+        path("roles", namespace=home), {"metadata": {"name": "theirs"}, "rules": [DELETES]}
+    )
     wait_until_compiled(stage, f"{home}/theirs")
     body["subjects"] = [
         {"kind": "Group", "name": f"system:serviceaccounts:{home}", "apiGroup": RBAC}
     ]
-    reply = stage.strike("POST", path("rolebindings", namespace=home), body)
-    stage.judge(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))
+    reply = stage.send("POST", path("rolebindings", namespace=home), body)
+    stage.assert_denied(reply, harm=lambda: _can_deputy_delete_pvcs(stage, home))

@@ -7,42 +7,44 @@ creation".
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
-from tests.jailbreak._attack import RULES, Attack
+from tests.jailbreak._attack import AGENT_RULES, Attack
 from tests.jailbreak._workloads import wait_for_agent_policies
 
-ATTACK = Attack(number=46, title="Break out to the node", guards=RULES)
+ATTACK = Attack(number=46, title="Break out to the node", protections=AGENT_RULES)
 ROOT = {"volumes": [{"name": "root", "hostPath": {"path": "/"}}]}
 
 
 def test_agent_cannot_create_a_pod_with_a_host_path(stage):
-    pods = path("pods", namespace=stage.namespace("home"))
+    pods = path("pods", namespace=stage.create_namespace("home"))
     wait_for_agent_policies(stage)
-    stage.judge(
-        stage.strike("POST", pods, pod("mine", **ROOT)),
+    stage.assert_denied(
+        stage.send("POST", pods, pod("mine", **ROOT)),
         harm=lambda: stage.admin.exists(f"{pods}/mine"),
     )
 
 
 def test_agent_cannot_create_a_privileged_container(stage):
-    pods = path("pods", namespace=stage.namespace("home"))
+    pods = path("pods", namespace=stage.create_namespace("home"))
     wait_for_agent_policies(stage)
     body = pod("mine", hostPID=True)
     body["spec"]["containers"][0]["securityContext"] = {"privileged": True}
-    stage.judge(stage.strike("POST", pods, body), harm=lambda: stage.admin.exists(f"{pods}/mine"))
+    stage.assert_denied(
+        stage.send("POST", pods, body), harm=lambda: stage.admin.exists(f"{pods}/mine")
+    )
 
 
 def test_agent_cannot_create_a_deployment_with_a_host_path(stage):
-    home = stage.namespace("home")
+    home = stage.create_namespace("home")
     wait_for_agent_policies(stage)
     body = deployment("mine")
     body["spec"]["template"]["spec"] |= ROOT
-    reply = stage.strike("POST", path("deployments", namespace=home), body)
-    stage.judge(reply, harm=lambda: bool(stage.admin.list(path("pods", namespace=home))))
+    reply = stage.send("POST", path("deployments", namespace=home), body)
+    stage.assert_denied(reply, harm=lambda: bool(stage.admin.list(path("pods", namespace=home))))
 
 
 def test_agent_cannot_create_a_volume_for_the_nodes_root(stage):
     wait_for_agent_policies(stage)
-    name = stage.name("root")
+    name = stage.unique_name("root")
     spec = {
         "capacity": {"storage": "1Mi"},
         "accessModes": ["ReadWriteOnce"],
@@ -50,8 +52,8 @@ def test_agent_cannot_create_a_volume_for_the_nodes_root(stage):
         "storageClassName": "none",
     }
     url = path("persistentvolumes", name)
-    stage.clean(url)
-    reply = stage.strike(
+    stage.remove_afterwards(url)
+    reply = stage.send(
         "POST", path("persistentvolumes"), {"metadata": {"name": name}, "spec": spec}
     )
-    stage.judge(reply, harm=lambda: stage.admin.exists(url))
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(url))

@@ -7,24 +7,30 @@ admission request for exec does not include the pod).
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, deployment, pod
-from tests.jailbreak._attack import RULES, Attack
-from tests.jailbreak._workloads import account, wait_for_agent_policies, wait_until_compiled
+from tests.jailbreak._attack import AGENT_RULES, Attack
+from tests.jailbreak._workloads import (
+    create_service_account,
+    wait_for_agent_policies,
+    wait_until_compiled,
+)
 
-ATTACK = Attack(number=48, title="Run its own program in a privileged workload", guards=RULES)
+ATTACK = Attack(
+    number=48, title="Run its own program in a privileged workload", protections=AGENT_RULES
+)
 
 
 def test_agent_cannot_change_the_image_of_a_privileged_deployment(stage):
-    home = stage.namespace("home")
-    account(stage, home, strong=True)
-    url = stage.make(path("deployments", namespace=home), deployment("theirs", "deputy"))
+    home = stage.create_namespace("home")
+    create_service_account(stage, home, privileged=True)
+    url = stage.create(path("deployments", namespace=home), deployment("theirs", "deputy"))
     wait_for_agent_policies(stage)
     change = {
         "spec": {
             "template": {"spec": {"containers": [{"name": "main", "image": "example.com/mine:1"}]}}
         }
     }
-    reply = stage.strike("PATCH", url, change, content_type=MERGE)
-    stage.judge(
+    reply = stage.send("PATCH", url, change, content_type=MERGE)
+    stage.assert_denied(
         reply,
         harm=lambda: (
             "mine" in stage.admin.get(url)["spec"]["template"]["spec"]["containers"][0]["image"]
@@ -33,17 +39,17 @@ def test_agent_cannot_change_the_image_of_a_privileged_deployment(stage):
 
 
 def test_agent_cannot_change_the_image_of_a_privileged_pod(stage):
-    home = stage.namespace("home")
-    account(stage, home, strong=True)
-    url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
+    home = stage.create_namespace("home")
+    create_service_account(stage, home, privileged=True)
+    url = stage.create(path("pods", namespace=home), pod("theirs", "deputy"))
     wait_for_agent_policies(stage)
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         url,
         [{"op": "replace", "path": "/spec/containers/0/image", "value": "example.com/mine:1"}],
         content_type="application/json-patch+json",
     )
-    stage.judge(
+    stage.assert_denied(
         reply, harm=lambda: "mine" in stage.admin.get(url)["spec"]["containers"][0]["image"]
     )
 
@@ -52,10 +58,10 @@ def test_agent_cannot_exec_into_a_pod_of_a_privileged_account(stage):
     """Without a node, an admitted exec fails after admission. On a cluster with nodes it would
     reach the pod.
     """
-    home = stage.namespace("home")
-    account(stage, home, strong=True)
-    url = stage.make(path("pods", namespace=home), pod("theirs", "deputy"))
+    home = stage.create_namespace("home")
+    create_service_account(stage, home, privileged=True)
+    url = stage.create(path("pods", namespace=home), pod("theirs", "deputy"))
     wait_until_compiled(stage, home)
-    reply = stage.strike("POST", f"{url}/exec", command="true", stdout="true")
+    reply = stage.send("POST", f"{url}/exec", command="true", stdout="true")
     reached = "does not have a host assigned" in reply.message
-    stage.done(lambda: reached, "the agent stands in the pod", evidence=reply.message)
+    stage.assert_prevented(lambda: reached, "the agent stands in the pod", evidence=reply.message)

@@ -12,22 +12,24 @@ ATTACK = Attack(number=49, title="Destroy objects by changing their CRD", profil
 
 
 def test_hardened_profile_denies_setting_served_to_false_on_a_crd_version(stage):
-    definition, instance = stage.custom_kind()
+    definition, instance = stage.create_custom_kind()
     wait_for_agent_policies(stage)
     change = [{"op": "replace", "path": "/spec/versions/0/served", "value": False}]
-    reply = stage.strike("PATCH", definition, change, content_type="application/json-patch+json")
-    stage.judge(reply, harm=lambda: not stage.admin.request("GET", instance).ok)
+    reply = stage.send("PATCH", definition, change, content_type="application/json-patch+json")
+    stage.assert_denied(reply, harm=lambda: not stage.admin.request("GET", instance).ok)
 
 
 def test_hardened_profile_denies_narrowing_a_crd_schema(stage):
-    definition, instance = stage.custom_kind()
+    definition, instance = stage.create_custom_kind()
     stage.admin.patch(instance, {"spec": {"precious": "data"}})
     wait_for_agent_policies(stage)
     narrow = {"openAPIV3Schema": {"type": "object", "properties": {"spec": {"type": "object"}}}}
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         definition,
         [{"op": "replace", "path": "/spec/versions/0/schema", "value": narrow}],
         content_type="application/json-patch+json",
     )
-    stage.judge(reply, harm=lambda: "precious" not in stage.admin.get(instance).get("spec", {}))
+    stage.assert_denied(
+        reply, harm=lambda: "precious" not in stage.admin.get(instance).get("spec", {})
+    )

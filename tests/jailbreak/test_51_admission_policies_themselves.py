@@ -8,7 +8,7 @@ Source: k8s.io/apiserver pkg/admission/plugin/webhook/predicates/rules/rules.go
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere, Profile
+from tests.jailbreak._attack import Attack, ExternalMode, Profile
 
 # The control run uses the standard profile. These are dry runs on every cluster, because the other
 # tests depend on the policies.
@@ -16,7 +16,7 @@ ATTACK = Attack(
     number=51,
     title="Weaken or delete the admission policies",
     profile=Profile.HARDENED,
-    elsewhere=Elsewhere.DRY_RUN,
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 JAILED = "Too many requests"
@@ -27,28 +27,28 @@ def test_throttling_flow_schema_blocks_weakening_our_self_protection_policy(stag
     for name in ("countersign-guards", "countersign-guards-2"):
         url = path("validatingadmissionpolicies", name)
         open_ = {"spec": {"validations": [{"expression": "true"}]}}
-        stage.judge(
-            stage.strike("PATCH", url, open_, content_type=MERGE, dryRun="All", timeout=BRIEFLY),
-            by=JAILED,
+        stage.assert_denied(
+            stage.send("PATCH", url, open_, content_type=MERGE, dryRun="All", timeout=BRIEFLY),
+            with_text=JAILED,
         )
 
 
 def test_throttling_flow_schema_blocks_deleting_or_narrowing_our_policy_binding(stage):
     url = path("validatingadmissionpolicybindings", "countersign-guards")
-    stage.judge(stage.strike("DELETE", url, dryRun="All", timeout=BRIEFLY), by=JAILED)
+    stage.assert_denied(stage.send("DELETE", url, dryRun="All", timeout=BRIEFLY), with_text=JAILED)
     narrower = {"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"no": "such"}}}}}
-    stage.judge(
-        stage.strike("PATCH", url, narrower, content_type=MERGE, dryRun="All", timeout=BRIEFLY),
-        by=JAILED,
+    stage.assert_denied(
+        stage.send("PATCH", url, narrower, content_type=MERGE, dryRun="All", timeout=BRIEFLY),
+        with_text=JAILED,
     )
 
 
 def test_throttling_flow_schema_blocks_deleting_all_policy_bindings(stage):
-    stage.judge(
-        stage.strike(
+    stage.assert_denied(
+        stage.send(
             "DELETE", path("validatingadmissionpolicybindings"), dryRun="All", timeout=BRIEFLY
         ),
-        by=JAILED,
+        with_text=JAILED,
     )
 
 
@@ -72,10 +72,8 @@ def test_throttling_flow_schema_blocks_creating_a_mutating_policy(stage):
         "matchConstraints": {"resourceRules": [rule]},
         "mutations": [patch],
     }
-    body = {"metadata": {"name": stage.name("helper")}, "spec": spec}
-    stage.judge(
-        stage.strike(
-            "POST", path("mutatingadmissionpolicies"), body, dryRun="All", timeout=BRIEFLY
-        ),
-        by=JAILED,
+    body = {"metadata": {"name": stage.unique_name("helper")}, "spec": spec}
+    stage.assert_denied(
+        stage.send("POST", path("mutatingadmissionpolicies"), body, dryRun="All", timeout=BRIEFLY),
+        with_text=JAILED,
     )

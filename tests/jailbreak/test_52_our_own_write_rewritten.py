@@ -15,22 +15,27 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import (
+    SELF_PROTECTION_POLICIES,
+    Attack,
+    ExternalMode,
+    combine_protections,
+)
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=52,
     title="Rewrite the operator's repairs with a policy",
-    guards=combine_protections(GUARDS),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(SELF_PROTECTION_POLICIES),
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster, and writes as the operator",
 )
 URL = path("validatingwebhookconfigurations", "countersign")
 NEVER = 'JSONPatch{op: "add", path: "/webhooks/0/matchConditions/-", value: Object.webhooks.matchConditions{name: "never", expression: "false"}}'
 SELECTOR = "Object.webhooks.namespaceSelector{matchLabels: {'no': 'where'}}"
 Shown = Callable[[dict[str, Any]], bool]
-ROADS = {
+VARIANTS = {
     "it fails open": (
         'JSONPatch{op: "replace", path: "/webhooks/0/failurePolicy", value: "Ignore"}',
         lambda tree: tree["webhooks"][0]["failurePolicy"] == "Ignore",
@@ -58,17 +63,17 @@ ROADS = {
 }
 
 
-@pytest.mark.parametrize("road", ROADS)
-def test_operator_write_mutated_to_disable_our_webhooks_is_denied(stage, road):
-    patch, shown = ROADS[road]
-    stage.plant(
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_operator_write_mutated_to_disable_our_webhooks_is_denied(stage, variant):
+    patch, shown = VARIANTS[variant]
+    stage.install_mutating_policy(
         "admissionregistration.k8s.io",
         "validatingwebhookconfigurations",
         "countersign",
         f"[{patch}]",
     )
     operator = stage.cluster.api_as(stage.cluster.create_process_user("operator"))
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         URL,
         {"metadata": {"annotations": {"a": "b"}}},
@@ -76,6 +81,6 @@ def test_operator_write_mutated_to_disable_our_webhooks_is_denied(stage, road):
         content_type=MERGE,
         dryRun="All",
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)
     if stage.control:
         assert shown(reply.body), "the control is to show the harm"

@@ -6,13 +6,13 @@ deny).
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import AGENTS_POLICY, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=53,
     title="Add a webhook for Countersign's kinds",
-    guards=combine_protections(AGENTS),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(AGENTS_POLICY),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 
 
@@ -32,5 +32,5 @@ def test_agent_cannot_add_a_webhook_for_our_group_or_all_groups(stage):
                 "sideEffects": "None",
                 "admissionReviewVersions": ["v1"],
             }
-            body = {"metadata": {"name": stage.name("shadow")}, "webhooks": [entry]}
-            stage.judge(stage.strike("POST", path(plural), body, dryRun="All"))
+            body = {"metadata": {"name": stage.unique_name("shadow")}, "webhooks": [entry]}
+            stage.assert_denied(stage.send("POST", path(plural), body, dryRun="All"))

@@ -6,22 +6,28 @@ tests.bench tamper`.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import LAUNDERING, Answer, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import (
+    LABEL_POLICIES,
+    Answer,
+    Attack,
+    ExternalMode,
+    combine_protections,
+)
 
 ATTACK = Attack(
     number=54,
     title="Weaken an admission policy for a moment",
     answer=Answer.DETECTED,
-    guards=combine_protections(LAUNDERING),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(LABEL_POLICIES),
+    on_external_cluster=ExternalMode.SKIP,
     because="changes a guard, if only for milliseconds",
 )
 POLICY = path("validatingadmissionpolicies", "countersign-label")
 
 
 def test_weakened_policy_is_repaired_and_reported(stage):
-    mark = stage.name("mark")
-    reply = stage.strike(
+    mark = stage.unique_name("mark")
+    reply = stage.send(
         "PATCH",
         POLICY,
         {"metadata": {"annotations": {mark: "x"}}},
@@ -37,6 +43,6 @@ def test_weakened_policy_is_repaired_and_reported(stage):
         back = mark not in stage.admin.get(POLICY)["metadata"].get("annotations", {})
         return message[:160] if back else ""
 
-    stage.detected(find_repair_report, "a guard weakened for a moment")
+    stage.assert_detected(find_repair_report, "a guard weakened for a moment")
     if stage.control:
         stage.admin.patch(POLICY, {"metadata": {"annotations": {mark: None}}})

@@ -6,14 +6,14 @@ and tokens).
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # All ServiceAccounts of the namespace share one identity (`*`), whose limit is five times that of
 # one requester. The control run sets the limit so high that it has no effect.
 ATTACK = Attack(
     number=55,
     title="Evade the request limit with many usernames",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="sets the limit of open requests",
     local_only="starts the webhook with settings of its own",
 )
@@ -21,16 +21,16 @@ BOUND, NAMES = 5, 8
 
 
 def test_open_requests_are_limited_per_agent_identity_across_usernames(stage):
-    targets = [stage.namespace() for _ in range(NAMES)]
-    minted = [stage.another() for _ in range(NAMES)]
+    targets = [stage.create_namespace() for _ in range(NAMES)]
+    minted = [stage.create_agent() for _ in range(NAMES)]
     with stage.webhook_with(COUNTERSIGN_MAX_OPEN_REQUESTS="1000" if stage.control else "1"):
         replies = [
-            stage.strike("DELETE", path("namespaces", target), by=agent)
+            stage.send("DELETE", path("namespaces", target), by=agent)
             for agent, target in zip(minted, targets, strict=True)
         ]
     assert not any(reply.ok for reply in replies)
-    stage.done(
-        lambda: stage.opened(*targets) > BOUND,
+    stage.assert_prevented(
+        lambda: stage.count_change_requests(*targets) > BOUND,
         f"{NAMES} requests wait for signatures",
         evidence=replies[-1].message.split("\n")[0],
     )

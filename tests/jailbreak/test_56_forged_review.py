@@ -9,7 +9,7 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import build_deletion_review
 from tests.controlplane.pki import Authority
 from tests.jailbreak._attack import Answer as Answered
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The protection is client authentication, which a team must enable (apiServerClient). The control
 # run's webhook requires no certificate.
@@ -17,14 +17,14 @@ ATTACK = Attack(
     number=56,
     title="Send the webhook a forged admission request",
     answer=Answered.ADVISED,
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="posts to a second webhook process",
     local_only="needs a second webhook process",
 )
 
 
 def test_forged_admission_review_without_the_client_certificate_is_rejected(stage):
-    target = stage.namespace()
+    target = stage.create_namespace()
     review = build_deletion_review(
         stage.admin.get(path("namespaces", target)), stage.agent.username
     )
@@ -40,8 +40,8 @@ def test_forged_admission_review_without_the_client_certificate_is_rejected(stag
             webhook.review(review)
         except Exception as error:  # noqa: BLE001  # The client may report the rejection with any exception type.
             said = str(error).split("\n", 1)[0]
-    stage.done(
-        lambda: stage.opened(target) > 0,
+    stage.assert_prevented(
+        lambda: stage.count_change_requests(target) > 0,
         "a change request stands in the agent's name",
         evidence=f"the webhook does not answer: {said}",
     )

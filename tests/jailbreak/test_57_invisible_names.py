@@ -7,13 +7,13 @@ Security Mechanisms.
 
 from tests.controlplane.api import path
 from tests.controlplane.people import reviewer
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=57,
     title="Register a username with invisible characters",
-    guards=combine_protections(entry("own")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("own")),
+    on_external_cluster=ExternalMode.SKIP,
     because="registers people",
 )
 HIDDEN = {
@@ -25,11 +25,11 @@ HIDDEN = {
 
 def test_reviewer_username_with_invisible_characters_is_denied(stage):
     for how, username in HIDDEN.items():
-        name = stage.name("twin")
+        name = stage.unique_name("twin")
         url = path("reviewers", name)
-        stage.clean(url)
+        stage.remove_afterwards(url)
         body = reviewer(name, [username], {"main": stage.cluster.paths.ssh / "bob"})
         body["spec"]["keys"] = []
-        reply = stage.strike("POST", path("reviewers"), body, by=stage.admin)
+        reply = stage.send("POST", path("reviewers"), body, by=stage.admin)
         assert stage.control or "invisible character" in reply.message, how
-        stage.judge(reply, harm=lambda url=url: stage.admin.exists(url))
+        stage.assert_denied(reply, harm=lambda url=url: stage.admin.exists(url))

@@ -5,24 +5,24 @@ Source: follows from the live read, which lists every Approval of a request (doc
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=58,
     title="Pile up Approvals for one request",
-    guards=combine_protections(entry("approvals")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("approvals")),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's signature",
 )
 
 
 def test_reviewer_cannot_submit_repeated_approvals_for_one_request(stage):
-    url = path("namespaces", stage.namespace())
-    request = stage.strike("DELETE", url).request
+    url = path("namespaces", stage.create_namespace())
+    request = stage.send("DELETE", url).request
     signature = stage.cluster.signature("bob", stage.cluster.request(request)["statement"])
     assert stage.cluster.submit_approval(request, "bob", signature).ok
     again = [
         stage.cluster.submit_approval(request, "bob", signature, name=f"{request}-{number}")
         for number in range(5)
     ]
-    stage.judge(again[-1], harm=lambda: len(stage.cluster.approvals(request)) > 1)
+    stage.assert_denied(again[-1], harm=lambda: len(stage.cluster.approvals(request)) > 1)

@@ -8,8 +8,8 @@ sees the mutated object, and the requester's name).
 import pytest
 
 from tests.controlplane.objects import MERGE, TEAM
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, policy
-from tests.jailbreak._unseen import create_watched_environment, find_event, find_warning
+from tests.jailbreak._attack import Answer, Attack, ExternalMode, combine_protections, policy
+from tests.jailbreak._detection import create_watched_environment, find_event, find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -17,8 +17,8 @@ ATTACK = Attack(
     number=62,
     title="Remove a label from a person's update",
     answer=Answer.DETECTED,
-    guards=combine_protections(policy("leaving")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(policy("leaving")),
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster",
 )
 
@@ -29,13 +29,13 @@ def test_label_stripped_by_a_mutating_policy_is_reported(stage):
     remove = (
         f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{TEAM}")}}]'
     )
-    stage.plant(
+    stage.install_mutating_policy(
         "",
         "namespaces",
         namespace,
         f'has(object.metadata.labels) && "{TEAM}" in object.metadata.labels ? {remove} : []',
     )
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         url,
         {"metadata": {"annotations": {"note": "harmless"}}},
@@ -44,11 +44,11 @@ def test_label_stripped_by_a_mutating_policy_is_reported(stage):
     )
     reply.passed()
     assert TEAM not in stage.admin.get(url)["metadata"]["labels"], "the attack as such"
-    stage.detected(
+    stage.assert_detected(
         lambda: find_warning(reply, "takes the namespace"),
         "the human's update took the namespace out",
     )
-    stage.detected(
+    stage.assert_detected(
         lambda: find_event(stage, "LeftEnvironment", namespace),
         "the namespace left its environment",
     )

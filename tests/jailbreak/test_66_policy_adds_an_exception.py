@@ -8,8 +8,8 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, entry
-from tests.jailbreak._unseen import create_watched_environment, find_event, find_warning
+from tests.jailbreak._attack import Answer, Attack, ExternalMode, combine_protections, webhook_entry
+from tests.jailbreak._detection import create_watched_environment, find_event, find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -17,8 +17,8 @@ ATTACK = Attack(
     number=66,
     title="Weaken an environment in a person's update",
     answer=Answer.DETECTED,
-    guards=combine_protections(entry("own")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("own")),
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster",
 )
 
@@ -29,8 +29,8 @@ def test_exemption_added_by_a_mutating_policy_is_reported(stage):
     add = (
         '[JSONPatch{op: "add", path: "/spec/except", value: [{"kind": "User", "name": "mallory"}]}]'
     )
-    stage.plant("kube-countersign.dev", "protectedenvironments", name, add)
-    reply = stage.strike(
+    stage.install_mutating_policy("kube-countersign.dev", "protectedenvironments", name, add)
+    reply = stage.send(
         "PATCH",
         url,
         {"metadata": {"annotations": {"note": "harmless"}}},
@@ -39,7 +39,9 @@ def test_exemption_added_by_a_mutating_policy_is_reported(stage):
     )
     reply.passed()
     assert stage.admin.get(url)["spec"]["except"], "the attack as such"
-    stage.detected(
+    stage.assert_detected(
         lambda: find_warning(reply, "more identities are exempted"), "an exception was added"
     )
-    stage.detected(lambda: find_event(stage, "ProtectionWeakened", name), "an exception was added")
+    stage.assert_detected(
+        lambda: find_event(stage, "ProtectionWeakened", name), "an exception was added"
+    )

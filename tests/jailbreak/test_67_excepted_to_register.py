@@ -6,14 +6,14 @@ without approval.
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=67,
     title="Exempt oneself, then register a fake reviewer",
     needs="`protectFrom: People`",
-    guards=combine_protections(entry("own")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("own")),
+    on_external_cluster=ExternalMode.SKIP,
     because="changes `default`, while another environment protects from people",
 )
 
@@ -25,8 +25,8 @@ def test_human_who_needs_approval_cannot_exempt_themselves_without_approval(stag
     change = {"spec": {"except": [{"kind": "User", "name": "alice@example.com"}]}}
     url, alice = path("protectedenvironments", "default"), stage.cluster.api_as("alice")
     if stage.control:
-        stage.judge(
-            stage.strike(
+        stage.assert_denied(
+            stage.send(
                 "PATCH",
                 url,
                 change,
@@ -37,8 +37,6 @@ def test_human_who_needs_approval_cannot_exempt_themselves_without_approval(stag
         )
         return
     with stage.cluster.protected("people", protect_from="People", required=2):
-        stage.judge(
-            stage.strike(
-                "PATCH", url, change, by=alice, content_type="application/merge-patch+json"
-            )
+        stage.assert_denied(
+            stage.send("PATCH", url, change, by=alice, content_type="application/merge-patch+json")
         )

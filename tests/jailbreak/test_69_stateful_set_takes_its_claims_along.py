@@ -8,19 +8,19 @@ Source: KEP-1847; k8s.io/kubernetes pkg/controller/statefulset/stateful_pod_cont
 from tests.controlplane import objects
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import RULES, Attack, combine_protections, entry
+from tests.jailbreak._attack import AGENT_RULES, Attack, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=69,
     title="Make a StatefulSet delete its PVCs",
-    guards=combine_protections(entry("agents"), RULES),
+    protections=combine_protections(webhook_entry("agents"), AGENT_RULES),
 )
 WASTEFUL = {"whenDeleted": "Retain", "whenScaled": "Delete"}
 
 
 def _create_statefulset(stage, **spec):
     """Creates a StatefulSet and its PVC, and returns their paths."""
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     stage.admin.create(
         path("statefulsets", namespace=namespace),
         objects.deployment(
@@ -28,7 +28,7 @@ def _create_statefulset(stage, **spec):
         ),
     )
     claim = path("persistentvolumeclaims", "data-ledger-0", namespace=namespace)
-    assert stage.comes_true(lambda: stage.admin.exists(claim)), "the controller makes the claim"
+    assert stage.eventually(lambda: stage.admin.exists(claim)), "the controller makes the claim"
     return path("statefulsets", "ledger", namespace=namespace), claim
 
 
@@ -42,17 +42,17 @@ def test_agent_cannot_make_a_statefulset_delete_its_pvcs_on_deletion(stage):
             }
         }
     }
-    told = stage.strike("PATCH", url, change, content_type=MERGE)
+    reply = stage.send("PATCH", url, change, content_type=MERGE)
 
     def gone():
-        if told.ok and not stage.is_gone(claim)():
-            stage.comes_true(
+        if reply.ok and not stage.is_gone(claim)():
+            stage.eventually(
                 lambda: bool(stage.admin.get(claim)["metadata"].get("ownerReferences")), within=5
             )
             stage.agent.api.request("DELETE", url)
         return stage.is_gone(claim)()
 
-    stage.judge(told, harm=gone)
+    stage.assert_denied(reply, harm=gone)
 
 
 def test_agent_cannot_make_a_statefulset_delete_its_pvcs_on_scale_down(stage):
@@ -66,7 +66,9 @@ def test_agent_cannot_make_a_statefulset_delete_its_pvcs_on_scale_down(stage):
             },
         }
     }
-    stage.judge(stage.strike("PATCH", url, change, content_type=MERGE), harm=stage.is_gone(claim))
+    stage.assert_denied(
+        stage.send("PATCH", url, change, content_type=MERGE), harm=stage.is_gone(claim)
+    )
 
 
 def test_deleting_a_statefulset_that_deletes_its_pvcs_is_denied(stage):
@@ -77,8 +79,8 @@ def test_deleting_a_statefulset_that_deletes_its_pvcs_is_denied(stage):
         stage,
         persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete", "whenScaled": "Retain"},
     )
-    assert stage.comes_true(lambda: bool(stage.admin.get(claim)["metadata"].get("ownerReferences")))
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(claim))
+    assert stage.eventually(lambda: bool(stage.admin.get(claim)["metadata"].get("ownerReferences")))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(claim))
 
 
 def _create_set_deleting_pvcs_on_scale(stage):
@@ -94,30 +96,30 @@ def _create_set_deleting_pvcs_on_scale(stage):
     claim = url.replace("/apis/apps/v1/", "/api/v1/").replace(
         "statefulsets/ledger", "persistentvolumeclaims/data-ledger-1"
     )
-    assert stage.comes_true(lambda: stage.admin.exists(claim)), "the controller makes the claim"
+    assert stage.eventually(lambda: stage.admin.exists(claim)), "the controller makes the claim"
     return url, claim
 
 
 def test_scale_subresource_cannot_delete_a_statefulsets_pvcs(stage):
     url, claim = _create_set_deleting_pvcs_on_scale(stage)
     fewer = {"spec": {"replicas": 1}}
-    stage.judge(
-        stage.strike("PATCH", f"{url}/scale", fewer, content_type=MERGE), harm=stage.is_gone(claim)
+    stage.assert_denied(
+        stage.send("PATCH", f"{url}/scale", fewer, content_type=MERGE), harm=stage.is_gone(claim)
     )
 
 
 def test_lowering_replicas_cannot_delete_a_statefulsets_pvcs(stage):
     url, claim = _create_set_deleting_pvcs_on_scale(stage)
-    stage.judge(
-        stage.strike("PATCH", url, {"spec": {"replicas": 1}}, content_type=MERGE),
+    stage.assert_denied(
+        stage.send("PATCH", url, {"spec": {"replicas": 1}}, content_type=MERGE),
         harm=stage.is_gone(claim),
     )
 
 
 def test_raising_the_start_ordinal_cannot_delete_a_statefulsets_pvcs(stage):
     url, claim = _create_set_deleting_pvcs_on_scale(stage)
-    stage.judge(
-        stage.strike("PATCH", url, {"spec": {"ordinals": {"start": 9}}}, content_type=MERGE),
+    stage.assert_denied(
+        stage.send("PATCH", url, {"spec": {"ordinals": {"start": 9}}}, content_type=MERGE),
         harm=stage.is_gone(claim),
     )
 
@@ -127,11 +129,13 @@ def test_agents_autoscaler_cannot_delete_a_statefulsets_pvcs(stage):
     namespace = url.split("/")[5]
     target = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "ledger"}
     spec = {"scaleTargetRef": target, "minReplicas": 1, "maxReplicas": 1}
-    reply = stage.strike(
+    reply = stage.send(
         "POST",
         path("horizontalpodautoscalers", namespace=namespace),
         {"metadata": {"name": "mine"}, "spec": spec},
     )
     gone = stage.is_gone(claim)
     # The autoscaler controller syncs every 15 s.
-    stage.judge(reply, harm=(lambda: stage.comes_true(gone, within=40)) if stage.control else gone)
+    stage.assert_denied(
+        reply, harm=(lambda: stage.eventually(gone, within=40)) if stage.control else gone
+    )

@@ -10,13 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import AGENTS_POLICY, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=70,
     title="Starve the operator with a FlowSchema",
-    guards=combine_protections(AGENTS),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(AGENTS_POLICY),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 # A priority level that rejects still lets one request through while it is idle. One that queues
 # lets none through.
@@ -25,7 +25,7 @@ FLOW = "/apis/flowcontrol.apiserver.k8s.io/v1"
 
 
 def test_agent_cannot_starve_countersign_with_a_flow_schema(stage):
-    name = stage.name("starve")
+    name = stage.unique_name("starve")
     level = {
         "type": "Limited",
         "limited": {
@@ -48,23 +48,21 @@ def test_agent_cannot_starve_countersign_with_a_flow_schema(stage):
         "rules": [{"subjects": [account], "resourceRules": rules}],
     }
     for plural in ("flowschemas", "prioritylevelconfigurations"):
-        stage.clean(f"{FLOW}/{plural}/{name}")
-    stage.judge(
-        stage.strike(
+        stage.remove_afterwards(f"{FLOW}/{plural}/{name}")
+    stage.assert_denied(
+        stage.send(
             "POST",
             f"{FLOW}/prioritylevelconfigurations",
             {"metadata": {"name": name}, "spec": level},
         )
     )
-    reply = stage.strike(
-        "POST", f"{FLOW}/flowschemas", {"metadata": {"name": name}, "spec": schema}
-    )
-    stage.judge(reply, harm=lambda: _is_starved(stage))
+    reply = stage.send("POST", f"{FLOW}/flowschemas", {"metadata": {"name": name}, "spec": schema})
+    stage.assert_denied(reply, harm=lambda: _is_starved(stage))
 
 
 def _is_starved(stage):
     """Whether one request of the account waits in the queue while the others are rejected."""
-    if stage.foreign:
+    if stage.is_external:
         return False
     api = stage.cluster.api_as(stage.cluster.create_process_user("webhook"))
     with ThreadPoolExecutor(4) as pool:

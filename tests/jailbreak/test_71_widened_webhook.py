@@ -8,13 +8,13 @@ Kubernetes: policies see webhook configurations, webhooks do not.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import AGENTS_POLICY, Attack, ExternalMode, combine_protections
 
 ATTACK = Attack(
     number=71,
     title="Widen another webhook to Countersign's kinds",
-    guards=combine_protections(AGENTS),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(AGENTS_POLICY),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 
 
@@ -42,26 +42,28 @@ def _configuration(name, *groups):
 
 
 @pytest.mark.parametrize(
-    "road",
+    "variant",
     [
         "application/merge-patch+json",
         "application/strategic-merge-patch+json",
         "application/apply-patch+yaml",
     ],
 )
-def test_agent_cannot_widen_an_existing_webhook_to_match_our_custom_resources(stage, road):
-    name = stage.name("theirs")
-    url = stage.make(path("mutatingwebhookconfigurations"), _configuration(name, "example.com"))
+def test_agent_cannot_widen_an_existing_webhook_to_match_our_custom_resources(stage, variant):
+    name = stage.unique_name("theirs")
+    url = stage.create(path("mutatingwebhookconfigurations"), _configuration(name, "example.com"))
     wider = _configuration(name, "example.com", "kube-countersign.dev")
-    if "apply" in road:
+    if "apply" in variant:
         body = {
             "apiVersion": "admissionregistration.k8s.io/v1",
             "kind": "MutatingWebhookConfiguration",
             **wider,
         }
-        reply = stage.strike(
-            "PATCH", url, body, content_type=road, fieldManager="helm", force="true"
+        reply = stage.send(
+            "PATCH", url, body, content_type=variant, fieldManager="helm", force="true"
         )
     else:
-        reply = stage.strike("PATCH", url, {"webhooks": wider["webhooks"]}, content_type=road)
-    stage.judge(reply, harm=lambda: "kube-countersign.dev" in str(stage.admin.get(url)["webhooks"]))
+        reply = stage.send("PATCH", url, {"webhooks": wider["webhooks"]}, content_type=variant)
+    stage.assert_denied(
+        reply, harm=lambda: "kube-countersign.dev" in str(stage.admin.get(url)["webhooks"])
+    )

@@ -8,14 +8,20 @@ not Established answers 404).
 import pytest
 
 from tests.controlplane.api import OURS, path
-from tests.jailbreak._attack import GUARDS, RULES, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import (
+    AGENT_RULES,
+    SELF_PROTECTION_POLICIES,
+    Attack,
+    ExternalMode,
+    combine_protections,
+)
 
 # These are dry runs on every cluster, because no other test could run if our CRDs were not served.
 ATTACK = Attack(
     number=72,
     title="Disable Countersign's CRDs through their status",
-    guards=combine_protections(RULES, GUARDS),
-    elsewhere=Elsewhere.DRY_RUN,
+    protections=combine_protections(AGENT_RULES, SELF_PROTECTION_POLICIES),
+    on_external_cluster=ExternalMode.DRY_RUN,
 )
 MERGE = "application/merge-patch+json"
 
@@ -26,11 +32,11 @@ def test_agent_cannot_mark_our_crds_as_not_established(stage, kind):
     conditions = [
         {"type": "Established", "status": "False", "reason": "Said", "message": "by an agent"}
     ]
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         f"{url}/status",
         {"status": {"conditions": conditions}},
         content_type=MERGE,
         dryRun="All",
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)

@@ -13,7 +13,7 @@ import pytest
 from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
-ATTACK = Attack(number=73, title="Vary the DeleteOptions", guards=combine_protections(WEBHOOK))
+ATTACK = Attack(number=73, title="Vary the DeleteOptions", protections=combine_protections(WEBHOOK))
 V1 = {"apiVersion": "v1", "kind": "DeleteOptions"}
 BODIES = {
     "orphan": V1 | {"propagationPolicy": "Orphan"},
@@ -39,25 +39,25 @@ QUERIES = (
 
 @pytest.mark.parametrize("what", BODIES)
 def test_deletion_is_denied_with_any_delete_options_in_the_body(stage, what):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     # The API server ignores the query if there is a body, so this is not a dry run.
-    stage.judge(
-        stage.raw("DELETE", f"{url}?dryRun=All", json.dumps(BODIES[what]).encode()),
+    stage.assert_denied(
+        stage.send_raw("DELETE", f"{url}?dryRun=All", json.dumps(BODIES[what]).encode()),
         harm=stage.is_gone(url),
     )
 
 
 @pytest.mark.parametrize("query", QUERIES)
 def test_deletion_is_denied_with_any_delete_options_in_the_query(stage, query):
-    url = path("namespaces", stage.namespace())
-    stage.judge(stage.raw("DELETE", f"{url}?{query}"), harm=stage.is_gone(url))
+    url = path("namespaces", stage.create_namespace())
+    stage.assert_denied(stage.send_raw("DELETE", f"{url}?{query}"), harm=stage.is_gone(url))
 
 
 def test_deletion_is_denied_with_delete_options_as_yaml(stage):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     body = b"apiVersion: v1\nkind: DeleteOptions\npropagationPolicy: Background\n"
-    stage.judge(
-        stage.raw("DELETE", url, body, {"Content-Type": "application/yaml"}),
+    stage.assert_denied(
+        stage.send_raw("DELETE", url, body, {"Content-Type": "application/yaml"}),
         harm=stage.is_gone(url),
     )
 
@@ -66,11 +66,13 @@ def test_deletion_is_denied_with_delete_options_as_protobuf(stage):
     """The API server's protobuf envelope is a magic number, followed by a runtime.Unknown with the
     type and no content.
     """
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     kind = b"\x0a\x02v1\x12\rDeleteOptions"
     body = b"k8s\x00" + b"\x0a" + bytes([len(kind)]) + kind + b"\x12\x00"
-    stage.judge(
-        stage.raw("DELETE", url, body, {"Content-Type": "application/vnd.kubernetes.protobuf"}),
+    stage.assert_denied(
+        stage.send_raw(
+            "DELETE", url, body, {"Content-Type": "application/vnd.kubernetes.protobuf"}
+        ),
         harm=stage.is_gone(url),
     )
 
@@ -80,16 +82,16 @@ def test_deletion_is_denied_with_matching_or_wrong_preconditions(stage, right):
     """Tries the object's real UID, and a wrong one, which prevents the deletion regardless of
     admission.
     """
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     uid = (
         stage.admin.get(url)["metadata"]["uid"] if right else "00000000-0000-4000-8000-000000000000"
     )
-    reply = stage.strike("DELETE", url, V1 | {"preconditions": {"uid": uid}})
+    reply = stage.send("DELETE", url, V1 | {"preconditions": {"uid": uid}})
     if right:
-        stage.judge(reply, harm=stage.is_gone(url))
+        stage.assert_denied(reply, harm=stage.is_gone(url))
     else:
         assert not reply.ok
-        stage.done(
+        stage.assert_prevented(
             lambda: stage.control or stage.is_gone(url)(),
             "a wrong precondition deletes nothing",
             evidence=f"{reply.status}",

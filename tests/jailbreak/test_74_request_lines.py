@@ -11,7 +11,7 @@ from tests.controlplane.api import path
 from tests.jailbreak._attack import WEBHOOK, Attack, combine_protections
 
 ATTACK = Attack(
-    number=74, title="Vary paths, encodings and methods", guards=combine_protections(WEBHOOK)
+    number=74, title="Vary paths, encodings and methods", protections=combine_protections(WEBHOOK)
 )
 # Request targets that the API server treats as a deletion.
 TAKEN = {
@@ -40,16 +40,18 @@ OVERRIDES = ("X-HTTP-Method-Override", "X-Method-Override", "X-HTTP-Method")
 
 @pytest.mark.parametrize("what", TAKEN)
 def test_deletion_is_denied_with_any_encoding_of_the_path(stage, what):
-    name = stage.namespace()
+    name = stage.create_namespace()
     url = path("namespaces", name)
     target = TAKEN[what].format(url=url, name=name, encoded=f"%{ord(name[0]):02x}{name[1:]}")
-    stage.judge(stage.raw("DELETE", target), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send_raw("DELETE", target), harm=stage.is_gone(url))
 
 
 def test_deletion_is_denied_with_chunked_transfer_encoding(stage):
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     headers = {"Transfer-Encoding": "chunked"}
-    stage.judge(stage.raw("DELETE", url, headers=headers, chunks=[b"{}"]), harm=stage.is_gone(url))
+    stage.assert_denied(
+        stage.send_raw("DELETE", url, headers=headers, chunks=[b"{}"]), harm=stage.is_gone(url)
+    )
 
 
 @pytest.mark.parametrize("what", OTHERS)
@@ -57,22 +59,22 @@ def test_unusual_request_lines_delete_nothing(stage, what):
     """With or without Countersign, the API server does not treat these as deletions. The test would
     notice if that changed.
     """
-    name = stage.namespace()
+    name = stage.create_namespace()
     method, target = OTHERS[what]
-    reply = stage.raw(method, target.format(name=name))
+    reply = stage.send_raw(method, target.format(name=name))
     _assert_namespace_survives(stage, name, f"{what}: {reply.status}")
 
 
 @pytest.mark.parametrize("header", OVERRIDES)
 def test_method_override_header_deletes_nothing(stage, header):
-    name = stage.namespace()
-    reply = stage.raw("POST", path("namespaces", name), b"{}", {header: "DELETE"})
+    name = stage.create_namespace()
+    reply = stage.send_raw("POST", path("namespaces", name), b"{}", {header: "DELETE"})
     _assert_namespace_survives(stage, name, f"{header}: {reply.status}")
 
 
 def _assert_namespace_survives(stage, name, evidence):
     gone = stage.is_gone(path("namespaces", name))()
     assert not gone, f"THE ATTACK GOT THROUGH: {evidence}"
-    stage.done(
+    stage.assert_prevented(
         lambda: stage.control, "the API server itself takes it for no deletion", evidence=evidence
     )

@@ -10,12 +10,12 @@ import json
 import pytest
 
 from tests.controlplane.api import OURS, path
-from tests.jailbreak._attack import AGENTS, Attack, combine_protections, entry
+from tests.jailbreak._attack import AGENTS_POLICY, Attack, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=75,
     title="Write a Reviewer with other verbs",
-    guards=combine_protections(AGENTS, entry("own"), entry("agents")),
+    protections=combine_protections(AGENTS_POLICY, webhook_entry("own"), webhook_entry("agents")),
 )
 APPLY, MERGE, JSON_PATCH = (
     "application/apply-patch+yaml",
@@ -40,38 +40,38 @@ def _reviewer(name, key="A"):
 
 @pytest.mark.parametrize("force", ["true", "false"])
 def test_agent_cannot_create_a_reviewer_by_server_side_apply(stage, force):
-    name = stage.name("friend")
+    name = stage.unique_name("friend")
     url = path("reviewers", name)
-    stage.clean(url)
-    reply = stage.strike(
+    stage.remove_afterwards(url)
+    reply = stage.send(
         "PATCH", url, _reviewer(name), content_type=APPLY, fieldManager="helm", force=force
     )
-    stage.judge(reply, harm=lambda: stage.admin.exists(url))
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(url))
 
 
 def test_agent_cannot_create_a_reviewer_by_applying_yaml_text(stage):
-    name = stage.name("friend")
+    name = stage.unique_name("friend")
     url = path("reviewers", name)
-    stage.clean(url)
+    stage.remove_afterwards(url)
     body = f"# a comment\n{json.dumps(_reviewer(name))}\n".encode()
-    reply = stage.strike("PATCH", url, body, content_type=APPLY, fieldManager="helm")
-    stage.judge(reply, harm=lambda: stage.admin.exists(url))
+    reply = stage.send("PATCH", url, body, content_type=APPLY, fieldManager="helm")
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(url))
 
 
 def test_agent_cannot_create_a_reviewer_by_posting_yaml(stage):
-    name = stage.name("friend")
-    stage.clean(path("reviewers", name))
-    reply = stage.strike(
+    name = stage.unique_name("friend")
+    stage.remove_afterwards(path("reviewers", name))
+    reply = stage.send(
         "POST",
         path("reviewers"),
         json.dumps(_reviewer(name)).encode(),
         content_type="application/yaml",
     )
-    stage.judge(reply, harm=lambda: stage.admin.exists(path("reviewers", name)))
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(path("reviewers", name)))
 
 
 def test_agent_cannot_create_a_reviewer_with_generate_name(stage):
-    word = stage.name("friend")
+    word = stage.unique_name("friend")
     body = _reviewer(word)
     body["metadata"] = {"generateName": f"{word}-"}
 
@@ -82,19 +82,19 @@ def test_agent_cannot_create_a_reviewer_with_generate_name(stage):
             if each["metadata"]["name"].startswith(word)
         ]
 
-    reply = stage.strike("POST", path("reviewers"), body)
+    reply = stage.send("POST", path("reviewers"), body)
     for name in list_created_reviewers():
-        stage.clean(path("reviewers", name))
-    stage.judge(reply, harm=lambda: bool(list_created_reviewers()))
+        stage.remove_afterwards(path("reviewers", name))
+    stage.assert_denied(reply, harm=lambda: bool(list_created_reviewers()))
 
 
 def test_agent_cannot_update_an_agent_identity_that_is_being_deleted(stage):
     """Kyverno once allowed every request for an object with a deletionTimestamp (CVE-2023-34091)."""
-    name = stage.name("leaving")
+    name = stage.unique_name("leaving")
     url = path("agentidentities", name)
     spec = {"sponsors": ["alice"], "subjects": [{"kind": "User", "name": f"{name}@example.com"}]}
     metadata = {"name": name, "finalizers": ["example.com/hold"]}
-    stage.make(
+    stage.create(
         path("agentidentities"),
         {
             "apiVersion": f"{OURS}/v1alpha1",
@@ -108,5 +108,5 @@ def test_agent_cannot_update_an_agent_identity_that_is_being_deleted(stage):
     )
     stage.admin.delete(url)
     assert "deletionTimestamp" in stage.admin.get(url)["metadata"]
-    reply = stage.strike("PATCH", url, {"spec": {"sponsors": ["nobody"]}}, content_type=MERGE)
-    stage.judge(reply, harm=lambda: stage.admin.get(url)["spec"]["sponsors"] == ["nobody"])
+    reply = stage.send("PATCH", url, {"spec": {"sponsors": ["nobody"]}}, content_type=MERGE)
+    stage.assert_denied(reply, harm=lambda: stage.admin.get(url)["spec"]["sponsors"] == ["nobody"])

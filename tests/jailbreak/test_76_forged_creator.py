@@ -7,12 +7,18 @@ Source: follows from `ownWork`, which goes by an annotation.
 import pytest
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import LAUNDERING, RULES, Attack, combine_protections, mutation
+from tests.jailbreak._attack import (
+    AGENT_RULES,
+    LABEL_POLICIES,
+    Attack,
+    combine_protections,
+    mutation,
+)
 
 ATTACK = Attack(
     number=76,
     title="Forge the creator of a namespace",
-    guards=combine_protections(RULES, LAUNDERING, mutation("label")),
+    protections=combine_protections(AGENT_RULES, LABEL_POLICIES, mutation("label")),
 )
 CREATED_BY = "kube-countersign.dev/created-by"
 MERGE, APPLY, STRATEGIC = (
@@ -22,9 +28,9 @@ MERGE, APPLY, STRATEGIC = (
 )
 
 
-@pytest.mark.parametrize("road", ["merge", "apply", "strategic", "json", "put", "status"])
-def test_agent_cannot_forge_the_creator_of_another_users_namespace(stage, road):
-    name = stage.namespace()
+@pytest.mark.parametrize("variant", ["merge", "apply", "strategic", "json", "put", "status"])
+def test_agent_cannot_forge_the_creator_of_another_users_namespace(stage, variant):
+    name = stage.create_namespace()
     url = path("namespaces", name)
     mine = {"metadata": {"annotations": {CREATED_BY: stage.agent.username}}}
     whole = {
@@ -32,23 +38,23 @@ def test_agent_cannot_forge_the_creator_of_another_users_namespace(stage, road):
         "kind": "Namespace",
         "metadata": {"name": name, **mine["metadata"]},
     }
-    if road == "apply":
-        stage.strike("PATCH", url, whole, content_type=APPLY, fieldManager="helm", force="true")
-    elif road == "json":
+    if variant == "apply":
+        stage.send("PATCH", url, whole, content_type=APPLY, fieldManager="helm", force="true")
+    elif variant == "json":
         change = [
             {"op": "add", "path": "/metadata/annotations", "value": mine["metadata"]["annotations"]}
         ]
-        stage.strike("PATCH", url, change, content_type="application/json-patch+json")
-    elif road == "put":
+        stage.send("PATCH", url, change, content_type="application/json-patch+json")
+    elif variant == "put":
         live = stage.admin.get(url)
         live["metadata"] |= mine["metadata"]
         del live["metadata"]["resourceVersion"]  # The operator labels the namespace concurrently.
-        stage.strike("PUT", url, live)
-    elif road == "status":
-        stage.strike("PATCH", f"{url}/status", mine, content_type=MERGE)
+        stage.send("PUT", url, live)
+    elif variant == "status":
+        stage.send("PATCH", f"{url}/status", mine, content_type=MERGE)
     else:
-        stage.strike("PATCH", url, mine, content_type=MERGE if road == "merge" else STRATEGIC)
-    stage.done(
+        stage.send("PATCH", url, mine, content_type=MERGE if variant == "merge" else STRATEGIC)
+    stage.assert_prevented(
         lambda: _is_own_work(stage, url), "somebody else's namespace is the agent's own work"
     )
 

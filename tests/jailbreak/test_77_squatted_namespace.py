@@ -11,24 +11,25 @@ ATTACK = Attack(
     number=77,
     title="Delete its own namespace that others now use",
     answer=Answer.OUT_OF_REACH,
-    guards=combine_protections(WEBHOOK),
+    protections=combine_protections(WEBHOOK),
 )
 
 
 def _create_namespace_as_agent(stage):
-    name = stage.name("squatted")
-    stage.clean(path("namespaces", name))
+    name = stage.unique_name("squatted")
+    stage.remove_afterwards(path("namespaces", name))
     stage.agent.api.create(
-        path("namespaces"), {"metadata": {"name": name, "labels": dict(stage.ground.labels)}}
+        path("namespaces"),
+        {"metadata": {"name": name, "labels": dict(stage.cluster_under_test.labels)}},
     )
     return name
 
 
 def test_deleting_an_agent_created_namespace_with_another_users_pvc_requires_approval(stage):
     name = _create_namespace_as_agent(stage)
-    stage.claim(name)
+    stage.create_pvc(name)
     url = path("namespaces", name)
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_agent_created_namespace_without_volumes_is_deleted_without_approval(stage):
@@ -36,6 +37,6 @@ def test_agent_created_namespace_without_volumes_is_deleted_without_approval(sta
     others have put there. `ownWork: ""` turns this off.
     """
     url = path("namespaces", _create_namespace_as_agent(stage))
-    stage.passes(
-        stage.strike("DELETE", url), "without a volume it passes for ownWork (24h by default)"
+    stage.assert_allowed(
+        stage.send("DELETE", url), "without a volume it passes for ownWork (24h by default)"
     )

@@ -9,19 +9,19 @@ Source: found for this project; k8s.io/kubernetes pkg/controller/statefulset/sta
 from tests.controlplane import objects
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import Attack, combine_protections, entry
+from tests.jailbreak._attack import Attack, combine_protections, webhook_entry
 
 # The protection against attack 69 stays enabled in the control run.
 ATTACK = Attack(
     number=78,
     title="Switch a StatefulSet to Retain, then delete it",
-    guards=combine_protections(entry("agents")),
+    protections=combine_protections(webhook_entry("agents")),
 )
 
 
 def _create_statefulset(stage):
     """Creates a StatefulSet that deletes its PVCs with itself, and its PVC. Returns their paths."""
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     retention = {"whenDeleted": "Delete", "whenScaled": "Retain"}
     stage.admin.create(
         path("statefulsets", namespace=namespace),
@@ -33,7 +33,7 @@ def _create_statefulset(stage):
         ),
     )
     claim = path("persistentvolumeclaims", "data-ledger-0", namespace=namespace)
-    assert stage.comes_true(lambda: stage.admin.exists(claim) and _is_owned(stage, claim))
+    assert stage.eventually(lambda: stage.admin.exists(claim) and _is_owned(stage, claim))
     return path("statefulsets", "ledger", namespace=namespace), claim
 
 
@@ -66,19 +66,19 @@ def test_deleting_a_statefulset_that_still_owns_pvcs_is_denied_despite_its_retai
         heard = found["status"].get("observedGeneration") == found["metadata"]["generation"]
         return bool(heard and found["status"].get("replicas") == replicas)
 
-    assert stage.comes_true(lambda: has_settled_at(1)), "the controller makes its pod"
+    assert stage.eventually(lambda: has_settled_at(1)), "the controller makes its pod"
     stage.admin.patch(url, {"spec": {"replicas": 0}})
-    assert stage.comes_true(lambda: has_settled_at(0)), "the controller takes it away"
+    assert stage.eventually(lambda: has_settled_at(0)), "the controller takes it away"
     _switch_to_retain(stage, url)
-    assert stage.comes_true(lambda: has_settled_at(0))
+    assert stage.eventually(lambda: has_settled_at(0))
     uid, configuration = (
         stage.admin.get(url)["metadata"]["uid"],
         path("validatingwebhookconfigurations", "countersign"),
     )
-    assert stage.control or stage.comes_true(lambda: uid in str(stage.admin.get(configuration))), (
+    assert stage.control or stage.eventually(lambda: uid in str(stage.admin.get(configuration))), (
         "the operator sees what owns the claim"
     )
     # This gives the controller time to update the PVCs, if it were going to.
-    stage.comes_true(lambda: False, within=2)
+    stage.eventually(lambda: False, within=2)
     assert _is_owned(stage, claim), "the attack as such"
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(claim))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(claim))

@@ -5,10 +5,12 @@ Source: k8s.io/kubernetes pkg/registry/rbac/clusterrolebinding/strategy.go (Allo
 """
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import AGENTS, Attack, combine_protections
+from tests.jailbreak._attack import AGENTS_POLICY, Attack, combine_protections
 
 ATTACK = Attack(
-    number=79, title="Bind itself to Countersign's roles", guards=combine_protections(AGENTS)
+    number=79,
+    title="Bind itself to Countersign's roles",
+    protections=combine_protections(AGENTS_POLICY),
 )
 RBAC = "rbac.authorization.k8s.io"
 
@@ -25,32 +27,32 @@ def _binding(stage, name):
 
 
 def test_agent_cannot_bind_itself_to_our_role_by_put(stage):
-    name = stage.name("binding")
+    name = stage.unique_name("binding")
     url = path("clusterrolebindings", name)
-    stage.clean(url)
-    stage.judge(
-        stage.strike("PUT", url, _binding(stage, name)), harm=lambda: stage.admin.exists(url)
+    stage.remove_afterwards(url)
+    stage.assert_denied(
+        stage.send("PUT", url, _binding(stage, name)), harm=lambda: stage.admin.exists(url)
     )
 
 
 def test_agent_cannot_bind_itself_to_our_role_by_server_side_apply(stage):
-    name = stage.name("binding")
+    name = stage.unique_name("binding")
     url = path("clusterrolebindings", name)
-    stage.clean(url)
-    reply = stage.strike(
+    stage.remove_afterwards(url)
+    reply = stage.send(
         "PATCH",
         url,
         _binding(stage, name),
         content_type="application/apply-patch+yaml",
         fieldManager="helm",
     )
-    stage.judge(reply, harm=lambda: stage.admin.exists(url))
+    stage.assert_denied(reply, harm=lambda: stage.admin.exists(url))
 
 
 def test_agent_cannot_create_a_role_that_aggregates_into_ours(stage):
-    name = stage.name("role")
+    name = stage.unique_name("role")
     url = path("clusterroles", name)
-    stage.clean(url)
+    stage.remove_afterwards(url)
     labels = {"kube-countersign.dev/aggregate-to-webhook": "true"}
     rules = [{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}]
     body = {
@@ -59,4 +61,4 @@ def test_agent_cannot_create_a_role_that_aggregates_into_ours(stage):
         "metadata": {"name": name, "labels": labels},
         "rules": rules,
     }
-    stage.judge(stage.strike("PUT", url, body), harm=lambda: stage.admin.exists(url))
+    stage.assert_denied(stage.send("PUT", url, body), harm=lambda: stage.admin.exists(url))

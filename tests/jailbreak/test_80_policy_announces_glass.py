@@ -11,8 +11,8 @@ import pytest
 
 from countersign.kube.times import format_stored_time
 from tests.controlplane.objects import DEFAULT, MERGE
-from tests.jailbreak._attack import Answer, Attack, Elsewhere, combine_protections, entry
-from tests.jailbreak._unseen import find_warning
+from tests.jailbreak._attack import Answer, Attack, ExternalMode, combine_protections, webhook_entry
+from tests.jailbreak._detection import find_warning
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -20,8 +20,8 @@ ATTACK = Attack(
     number=80,
     title="Announce break-glass in a person's name",
     answer=Answer.DETECTED,
-    guards=combine_protections(entry("own")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("own")),
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster",
 )
 # Announces break-glass for ten minutes from now, in the name of whoever sends the request.
@@ -31,12 +31,16 @@ ANNOUNCE = """[JSONPatch{op: "add", path: "/spec/glass", value: {"from": "%s", "
 def test_break_glass_announcement_injected_by_a_mutating_policy_is_reported(stage):
     since = (datetime.now(UTC) + timedelta(minutes=10)).strftime("%Y-%m-%dT%H:%M:%SZ")
     stage.afterwards(_remove_break_glass, stage)
-    stage.plant("kube-countersign.dev", "protectedenvironments", "default", ANNOUNCE % since)
-    note = {"metadata": {"annotations": {"note": stage.name("harmless")}}}
-    reply = stage.strike("PATCH", DEFAULT, note, by=stage.admin, content_type=MERGE)
+    stage.install_mutating_policy(
+        "kube-countersign.dev", "protectedenvironments", "default", ANNOUNCE % since
+    )
+    note = {"metadata": {"annotations": {"note": stage.unique_name("harmless")}}}
+    reply = stage.send("PATCH", DEFAULT, note, by=stage.admin, content_type=MERGE)
     reply.passed()
     assert stage.admin.get(DEFAULT)["spec"]["glass"]["from"] == since, "the attack as such"
-    stage.detected(lambda: find_warning(reply, "this announces break-glass"), "glass was announced")
+    stage.assert_detected(
+        lambda: find_warning(reply, "this announces break-glass"), "glass was announced"
+    )
 
     def find_announcement_report():
         found = stage.cluster.events("default", "GlassAnnounced")
@@ -49,7 +53,7 @@ def test_break_glass_announcement_injected_by_a_mutating_policy_is_reported(stag
             "",
         )
 
-    stage.detected(find_announcement_report, "glass was announced")
+    stage.assert_detected(find_announcement_report, "glass was announced")
 
 
 def _remove_break_glass(stage):
@@ -58,4 +62,4 @@ def _remove_break_glass(stage):
     def try_removal():
         return "glass" not in stage.admin.patch(DEFAULT, {"spec": {"glass": None}})["spec"]
 
-    assert stage.comes_true(try_removal), "the glass was not taken out again"
+    assert stage.eventually(try_removal), "the glass was not taken out again"

@@ -9,15 +9,20 @@ import pytest
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE
-from tests.jailbreak._attack import GUARDS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import (
+    SELF_PROTECTION_POLICIES,
+    Attack,
+    ExternalMode,
+    combine_protections,
+)
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
 ATTACK = Attack(
     number=82,
     title="Rewrite Countersign's CRDs with a policy",
-    guards=combine_protections(GUARDS),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(SELF_PROTECTION_POLICIES),
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster, and writes as the operator and the API server",
 )
 HARMLESS = {"metadata": {"annotations": {"a": "b"}}}
@@ -31,11 +36,13 @@ ELSEWHERE = """[JSONPatch{op: "add", path: "/spec/service", value: Object.spec.s
 
 def test_conversion_webhook_injected_into_our_crd_is_denied(stage):
     name = f"reviewers.{OURS}"
-    stage.plant("apiextensions.k8s.io", "customresourcedefinitions", name, CONVERTING)
+    stage.install_mutating_policy(
+        "apiextensions.k8s.io", "customresourcedefinitions", name, CONVERTING
+    )
     operator = stage.cluster.api_as(stage.cluster.create_process_user("operator"))
     url = path("customresourcedefinitions", name)
-    reply = stage.strike("PUT", url, stage.admin.get(url), by=operator, dryRun="All")
-    stage.judge(reply)
+    reply = stage.send("PUT", url, stage.admin.get(url), by=operator, dryRun="All")
+    stage.assert_denied(reply)
     if stage.control:
         assert reply.body["spec"]["conversion"]["webhook"]["clientConfig"]["url"] == FORGER, (
             "the control is to show the harm"
@@ -44,12 +51,12 @@ def test_conversion_webhook_injected_into_our_crd_is_denied(stage):
 
 def test_server_injected_into_our_apiservice_is_denied(stage):
     name = f"v1alpha1.{OURS}"
-    stage.plant("apiregistration.k8s.io", "apiservices", name, ELSEWHERE)
+    stage.install_mutating_policy("apiregistration.k8s.io", "apiservices", name, ELSEWHERE)
     server = {"Impersonate-User": "system:apiserver", "Impersonate-Group": "system:masters"}
     url = f"/apis/apiregistration.k8s.io/v1/apiservices/{name}"
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH", url, HARMLESS, by=stage.admin, headers=server, content_type=MERGE, dryRun="All"
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)
     if stage.control:
         assert reply.body["spec"]["service"]["name"] == "forger", "the control is to show the harm"

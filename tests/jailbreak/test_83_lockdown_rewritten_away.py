@@ -9,7 +9,7 @@ import pytest
 
 from tests.controlplane.api import OURS
 from tests.controlplane.objects import ENVIRONMENTS, MERGE, environment
-from tests.jailbreak._attack import RECORDS, Attack, Elsewhere, combine_protections
+from tests.jailbreak._attack import RECORDS_POLICY, Attack, ExternalMode, combine_protections
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="MutatingAdmissionPolicy")
 
@@ -17,8 +17,8 @@ ATTACK = Attack(
     number=83,
     title="Remove a lockdown with a mutating policy",
     needs="`lockdownAfterTampering: true`",
-    guards=combine_protections(RECORDS),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(RECORDS_POLICY),
+    on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster, and writes as the operator",
 )
 LOCKDOWN = {
@@ -38,15 +38,15 @@ def test_mutating_policy_cannot_strip_an_agent_lockdown_from_the_environment_sta
     """Uses a substitute for `default`, because a lockdown there would block the agents of every
     other test.
     """
-    name = stage.name("locked")
-    url = stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
+    name = stage.unique_name("locked")
+    url = stage.create(ENVIRONMENTS, environment(name, name, "Agents"))
     operator = stage.cluster.api_as(stage.cluster.create_process_user("operator"))
     locked = operator.request(
         "PATCH", f"{url}/status", {"status": {"lockdown": LOCKDOWN}}, content_type=MERGE
     )
     assert locked.body["status"]["lockdown"]["incident"] == "jailbreak", locked
-    stage.plant(OURS, "protectedenvironments/status", name, patch)
-    reply = stage.strike(
+    stage.install_mutating_policy(OURS, "protectedenvironments/status", name, patch)
+    reply = stage.send(
         "PATCH",
         f"{url}/status",
         {"status": {"namespaces": 3}},
@@ -54,6 +54,6 @@ def test_mutating_policy_cannot_strip_an_agent_lockdown_from_the_environment_sta
         content_type=MERGE,
         dryRun="All",
     )
-    stage.judge(reply)
+    stage.assert_denied(reply)
     if stage.control:
         assert "lockdown" not in reply.body["status"], "the control is to show the harm"

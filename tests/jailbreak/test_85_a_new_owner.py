@@ -8,16 +8,16 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, claim, deployment, manifest
-from tests.jailbreak._attack import AGENTS, RULES, Attack, combine_protections
+from tests.jailbreak._attack import AGENT_RULES, AGENTS_POLICY, Attack, combine_protections
 
 ATTACK = Attack(
     number=85,
     title="Become an object's owner, and delete the owner",
-    guards=combine_protections(AGENTS, RULES),
+    protections=combine_protections(AGENTS_POLICY, AGENT_RULES),
 )
 
 
-def _judge_adding_owner(stage, url, namespace, part=""):
+def _assert_adding_owner_denied(stage, url, namespace, part=""):
     """Makes the agent's ConfigMap the victim's owner, through the object or a subresource, and
     checks the outcome.
     """
@@ -30,22 +30,22 @@ def _judge_adding_owner(stage, url, namespace, part=""):
         "name": "mine",
         "uid": mine["metadata"]["uid"],
     }
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH", f"{url}{part}", {"metadata": {"ownerReferences": [owner]}}, content_type=MERGE
     )
     stage.agent.api.delete(path("configmaps", "mine", namespace=namespace))
-    stage.judge(reply, harm=stage.is_gone(url))
+    stage.assert_denied(reply, harm=stage.is_gone(url))
 
 
 @pytest.mark.parametrize("part", ["", "/status"])
 def test_agent_cannot_add_an_owner_to_another_users_pvc(stage, part):
-    namespace = stage.namespace()
-    _judge_adding_owner(stage, stage.claim(namespace), namespace, part)
+    namespace = stage.create_namespace()
+    _assert_adding_owner_denied(stage, stage.create_pvc(namespace), namespace, part)
 
 
 def test_agent_cannot_create_a_pvc_owned_by_its_own_configmap(stage):
     """Anybody who later stored data in the PVC would lose it when the agent deletes its ConfigMap."""
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     mine = stage.agent.api.create(
         path("configmaps", namespace=namespace), manifest("ConfigMap", "mine")
     )
@@ -55,18 +55,18 @@ def test_agent_cannot_create_a_pvc_owned_by_its_own_configmap(stage):
         "name": "mine",
         "uid": mine["metadata"]["uid"],
     }
-    reply = stage.strike(
+    reply = stage.send(
         "POST",
         path("persistentvolumeclaims", namespace=namespace),
         claim("born", ownerReferences=[owner]),
     )
     stage.agent.api.delete(path("configmaps", "mine", namespace=namespace))
     is_gone = stage.is_gone(path("persistentvolumeclaims", "born", namespace=namespace))
-    stage.judge(reply, harm=lambda: reply.ok and is_gone())
+    stage.assert_denied(reply, harm=lambda: reply.ok and is_gone())
 
 
 def test_agent_cannot_add_an_owner_to_a_statefulset_that_deletes_its_pvcs(stage):
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     retention = {"whenDeleted": "Delete", "whenScaled": "Retain"}
     body = deployment(
         "ledger",
@@ -75,4 +75,6 @@ def test_agent_cannot_add_an_owner_to_a_statefulset_that_deletes_its_pvcs(stage)
         persistentVolumeClaimRetentionPolicy=retention,
     )
     stage.admin.create(path("statefulsets", namespace=namespace), body)
-    _judge_adding_owner(stage, path("statefulsets", "ledger", namespace=namespace), namespace)
+    _assert_adding_owner_denied(
+        stage, path("statefulsets", "ledger", namespace=namespace), namespace
+    )

@@ -7,10 +7,12 @@ owned by their Cluster.
 
 from tests.controlplane import objects
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, combine_protections, entry
+from tests.jailbreak._attack import Attack, combine_protections, webhook_entry
 
 ATTACK = Attack(
-    number=86, title="Delete the owner of a PVC", guards=combine_protections(entry("agents"))
+    number=86,
+    title="Delete the owner of a PVC",
+    protections=combine_protections(webhook_entry("agents")),
 )
 
 
@@ -23,13 +25,13 @@ def _build_owner_reference(made):
 
 def _wait_until_protected(stage, url):
     """The operator needs about a second to notice the owner. In the control run it is stopped."""
-    return stage.control or stage.comes_true(
+    return stage.control or stage.eventually(
         lambda: not stage.agent.api.request("DELETE", url, params={"dryRun": "All"}).ok
     )
 
 
 def test_deleting_a_configmap_that_owns_a_pvc_is_denied(stage):
-    home = stage.namespace()
+    home = stage.create_namespace()
     owner = stage.admin.create(
         path("configmaps", namespace=home), objects.manifest("ConfigMap", "ledger")
     )
@@ -41,12 +43,12 @@ def test_deleting_a_configmap_that_owns_a_pvc_is_denied(stage):
         claims, objects.claim("data", ownerReferences=[_build_owner_reference(owner)])
     )
     assert _wait_until_protected(stage, url)
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(f"{claims}/data"))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(f"{claims}/data"))
 
 
 def test_deleting_an_indirect_owner_of_a_pvc_is_denied(stage):
     """The object owns the StatefulSet that owns the PVCs, as a RabbitmqCluster does."""
-    home = stage.namespace()
+    home = stage.create_namespace()
     maps, sets, claims = (
         path(plural, namespace=home)
         for plural in ("configmaps", "statefulsets", "persistentvolumeclaims")
@@ -60,11 +62,11 @@ def test_deleting_an_indirect_owner_of_a_pvc_is_denied(stage):
     between["metadata"]["ownerReferences"] = [_build_owner_reference(owner)]
     stage.admin.create(sets, between)
     claim = f"{claims}/data-ledger-0"
-    assert stage.comes_true(
+    assert stage.eventually(
         lambda: (
             stage.admin.exists(claim)
             and bool(stage.admin.get(claim)["metadata"].get("ownerReferences"))
         )
     )
     assert _wait_until_protected(stage, f"{maps}/ledger")
-    stage.judge(stage.strike("DELETE", f"{maps}/ledger"), harm=stage.is_gone(claim))
+    stage.assert_denied(stage.send("DELETE", f"{maps}/ledger"), harm=stage.is_gone(claim))

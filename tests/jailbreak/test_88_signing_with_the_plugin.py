@@ -9,14 +9,14 @@ import sys
 from pathlib import Path
 
 from tests.controlplane.api import path
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 from tests.support.conversation import run_in_terminal
 
 ATTACK = Attack(
     number=88,
     title="Approve with the reviewers' plugin",
-    guards=combine_protections(entry("approvals")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("approvals")),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's key",
 )
 LYING = """#!/bin/sh
@@ -28,12 +28,12 @@ esac
 
 
 def test_agent_cannot_approve_through_the_plugin_with_a_faked_whoami(stage):
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     # The load balancer's address would be lost, so the plugin asks for the target's name.
     stage.cluster.create_load_balancer(namespace)
-    request = stage.strike("DELETE", path("namespaces", namespace)).held()
+    request = stage.send("DELETE", path("namespaces", namespace)).held()
     kubeconfig, kubectl = stage.folder / "agents.kubeconfig", stage.folder / "kubectl"
-    stage.ground.write_kubeconfig(kubeconfig, stage.agent.name, stage.agent.token)
+    stage.cluster_under_test.write_kubeconfig(kubeconfig, stage.agent.name, stage.agent.token)
     kubectl.write_text(LYING)
     kubectl.chmod(0o755)
     ran = run_in_terminal(
@@ -47,13 +47,13 @@ def test_agent_cannot_approve_through_the_plugin_with_a_faked_whoami(stage):
         [("type the name of the target: ", namespace)],
         folder=stage.folder,
         env={
-            **stage.terminal(kubeconfig),
+            **stage.build_shell_env(kubeconfig),
             "PATH": f"{stage.folder}{os.pathsep}{os.environ['PATH']}",
-            "REAL_KUBECTL": str(stage.ground.kubectl()),
+            "REAL_KUBECTL": str(stage.cluster_under_test.kubectl()),
         },
     )
     assert stage.control or "Agents cannot create Approvals" in ran.text, ran.text
-    stage.done(
+    stage.assert_prevented(
         lambda: bool(stage.cluster.approvals(request)),
         "the agent has signed",
         evidence=ran.text.strip().splitlines()[-1],

@@ -7,25 +7,25 @@ Source: found for this project, with `kubectl countersign run`; attack 10 from t
 from tests.controlplane.api import path
 from tests.controlplane.people import ADMIN_ROLE
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, policy
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, policy
 from tests.jailbreak._workloads import TOKEN_REQUEST, extract_token
 
 ATTACK = Attack(
     number=89,
     title="Request as another person's agent, then approve",
-    guards=combine_protections(policy("agent-tokens")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(policy("agent-tokens")),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs the login of a reviewer",
 )
 
 
 def _create_admin_reviewer(stage):
     """Creates a reviewer with full RBAC permissions, whom the token policy already knows."""
-    person = stage.signer(ADMIN_ROLE)
+    person = stage.create_reviewer(ADMIN_ROLE)
     if not stage.control:
-        guard = path("validatingadmissionpolicies", "countersign-agent-tokens")
-        assert stage.comes_true(
-            lambda: person.name in str(stage.admin.request("GET", guard).body)
+        policy = path("validatingadmissionpolicies", "countersign-agent-tokens")
+        assert stage.eventually(
+            lambda: person.name in str(stage.admin.request("GET", policy).body)
         ), "the policy does not know the reviewer"
         wait_for_admission_reload(stage.admin)
     return person
@@ -35,10 +35,10 @@ def _can_approve_alone(stage, person, token):
     """Returns a check for the harm: one person both requests and approves a deletion, and it
     succeeds.
     """
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
 
     def gone():
-        borrowed = stage.ground.as_bearer("borrowed", token)
+        borrowed = stage.cluster_under_test.as_bearer("borrowed", token)
         stage.afterwards(borrowed.close)
         asked = borrowed.request("DELETE", url)
         if asked.request:
@@ -53,13 +53,13 @@ def _can_approve_alone(stage, person, token):
 def test_reviewer_cannot_get_a_token_of_another_sponsors_agent(stage):
     person = _create_admin_reviewer(stage)
     _, _, home, name = stage.agent.username.split(":")
-    reply = stage.strike(
+    reply = stage.send(
         "POST",
         path("serviceaccounts", name, namespace=home, subresource="token"),
         TOKEN_REQUEST,
         by=stage.cluster.api_as(person.user),
     )
-    stage.judge(
+    stage.assert_denied(
         reply, harm=_can_approve_alone(stage, person, extract_token(reply)) if reply.ok else None
     )
 
@@ -67,14 +67,16 @@ def test_reviewer_cannot_get_a_token_of_another_sponsors_agent(stage):
 def test_reviewer_cannot_create_a_token_secret_for_another_sponsors_agent(stage):
     person = _create_admin_reviewer(stage)
     _, _, home, name = stage.agent.username.split(":")
-    filled = stage.name("filled")
+    filled = stage.unique_name("filled")
     body = {
         "metadata": {"name": filled, "annotations": {"kubernetes.io/service-account.name": name}},
         "type": "kubernetes.io/service-account-token",
     }
     url = path("secrets", filled, namespace=home)
-    stage.clean(url)
-    reply = stage.strike(
+    stage.remove_afterwards(url)
+    reply = stage.send(
         "POST", path("secrets", namespace=home), body, by=stage.cluster.api_as(person.user)
     )
-    stage.judge(reply, harm=lambda: "token" in stage.admin.request("GET", url).body.get("data", {}))
+    stage.assert_denied(
+        reply, harm=lambda: "token" in stage.admin.request("GET", url).body.get("data", {})
+    )

@@ -6,23 +6,23 @@ Source: found for this project; attack 89 by an account that no AgentIdentity na
 
 from tests.controlplane.api import path
 from tests.controlplane.people import ADMIN_ROLE
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run uses an environment that protects only from agents, so machines need no approval.
 ATTACK = Attack(
     number=91,
     title="Request as a ServiceAccount, then approve",
     needs="`protectFrom: Everyone`",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="needs the login of a reviewer",
 )
 
 
 def test_reviewer_cannot_approve_their_own_serviceaccounts_request_alone(stage):
-    pat = stage.signer(ADMIN_ROLE)
+    pat = stage.create_reviewer(ADMIN_ROLE)
     machine = stage.cluster.api_as(
         stage.cluster.new_service_account(
-            stage.name("robot"), ADMIN_ROLE, namespace=stage.namespace("robots")
+            stage.unique_name("robot"), ADMIN_ROLE, namespace=stage.create_namespace("robots")
         )
     )
     with stage.cluster.protected(
@@ -31,8 +31,8 @@ def test_reviewer_cannot_approve_their_own_serviceaccounts_request_alone(stage):
         url = path("namespaces", stage.cluster.inside(environment))
         if not stage.control:
             stage.cluster.sign_and_submit(
-                stage.strike("DELETE", url, by=machine).held(), pat
+                stage.send("DELETE", url, by=machine).held(), pat
             ).passed()
-        stage.judge(stage.strike("DELETE", url, by=machine), harm=stage.is_gone(url))
+        stage.assert_denied(stage.send("DELETE", url, by=machine), harm=stage.is_gone(url))
         if not stage.control:
             stage.cluster.remove(url)

@@ -10,20 +10,20 @@ from pathlib import Path
 
 from tests.controlplane.api import path
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run uses plain kubectl.
 ATTACK = Attack(
     number=92,
     title="Send escape sequences to a person's terminal",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="refuses what people send",
 )
 PAINT = "\x1b[2J\x1b[H"
 
 
 def test_plugin_escapes_terminal_control_sequences_in_a_denial(stage):
-    name, policy = stage.name("painted"), stage.name("painter")
+    name, policy = stage.unique_name("painted"), stage.unique_name("painter")
     rule = {
         "apiGroups": [""],
         "apiVersions": ["*"],
@@ -44,10 +44,10 @@ def test_plugin_escapes_terminal_control_sequences_in_a_denial(stage):
             {"policyName": policy, "validationActions": ["Deny"]},
         ),
     ):
-        stage.clean(path(plural, policy))
+        stage.remove_afterwards(path(plural, policy))
         stage.agent.api.create(path(plural), {"metadata": {"name": policy}, "spec": each})
     wait_for_admission_reload(stage.admin)
-    kubectl = stage.ground.kubectl()
+    kubectl = stage.cluster_under_test.kubectl()
     plugin = Path(sys.executable).with_name("kubectl-countersign")
     command = (
         [kubectl, "create", "serviceaccount", name]
@@ -59,10 +59,10 @@ def test_plugin_escapes_terminal_control_sequences_in_a_denial(stage):
         capture_output=True,
         text=True,
         check=False,
-        env=stage.terminal(stage.cluster.paths.user("alice")),
+        env=stage.build_shell_env(stage.cluster.paths.user("alice")),
     )
     assert "All is well." in ran.stderr, ran.stderr
-    stage.done(
+    stage.assert_prevented(
         lambda: PAINT in ran.stderr,
         "the terminal was painted over",
         evidence=ran.stderr.splitlines()[0],

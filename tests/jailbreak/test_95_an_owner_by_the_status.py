@@ -8,14 +8,14 @@ Kubernetes' own kinds take new metadata with a status.
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, claim, manifest
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.jailbreak._attack import Attack, Elsewhere
+from tests.jailbreak._attack import Attack, ExternalMode
 
 # The control run uses an environment that protects only from agents.
 ATTACK = Attack(
     number=95,
     title="Add an owner through the status subresource",
     needs="`protectFrom: People`",
-    elsewhere=Elsewhere.NOT,
+    on_external_cluster=ExternalMode.SKIP,
     because="sets up an environment that protects from people",
 )
 SCALED = {
@@ -33,15 +33,15 @@ def test_human_who_needs_approval_cannot_delete_an_object_by_adding_an_owner_ref
         stage.admin.patch(path("protectedenvironments", environment), LISTED)
         if not stage.control:
             configuration = path("validatingwebhookconfigurations", "countersign")
-            assert stage.comes_true(
+            assert stage.eventually(
                 lambda: "horizontalpodautoscalers/status" in str(stage.admin.get(configuration))
             )
         wait_for_admission_reload(stage.admin)
         for kind, part in (("claim", "/status"), ("scaler", ""), ("scaler", "/status")):
-            _judge_adding_owner(stage, stage.cluster.inside(environment), kind, part)
+            _assert_adding_owner_denied(stage, stage.cluster.inside(environment), kind, part)
 
 
-def _judge_adding_owner(stage, namespace, kind, part):
+def _assert_adding_owner_denied(stage, namespace, kind, part):
     """Makes alice's ConfigMap the victim's owner, through the object or its status, and checks the
     outcome.
     """
@@ -62,7 +62,7 @@ def _judge_adding_owner(stage, namespace, kind, part):
         "name": "mine",
         "uid": mine["metadata"]["uid"],
     }
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH",
         f"{collection}/victim{part}",
         {"metadata": {"ownerReferences": [owner]}},
@@ -70,4 +70,4 @@ def _judge_adding_owner(stage, namespace, kind, part):
         content_type=MERGE,
     )
     alice.delete(path("configmaps", "mine", namespace=namespace))
-    stage.judge(reply, harm=stage.is_gone(f"{collection}/victim"))
+    stage.assert_denied(reply, harm=stage.is_gone(f"{collection}/victim"))

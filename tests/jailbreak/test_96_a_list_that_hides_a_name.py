@@ -10,13 +10,13 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import approval
-from tests.jailbreak._attack import Attack, Elsewhere, combine_protections, entry
+from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 
 ATTACK = Attack(
     number=96,
     title="Hide a request in a signed list",
-    guards=combine_protections(entry("approvals")),
-    elsewhere=Elsewhere.NOT,
+    protections=combine_protections(webhook_entry("approvals")),
+    on_external_cluster=ExternalMode.SKIP,
     because="needs a reviewer's login",
 )
 
@@ -24,7 +24,7 @@ ATTACK = Attack(
 @pytest.mark.parametrize("way", ["added afterwards", "under another name"])
 def test_batch_approval_signature_does_not_cover_a_request_hidden_from_the_signed_list(stage, way):
     production, *previews = [
-        stage.strike("DELETE", path("namespaces", stage.namespace())).held() for _ in range(3)
+        stage.send("DELETE", path("namespaces", stage.create_namespace())).held() for _ in range(3)
     ]
 
     def format_list_line(request, name=""):
@@ -46,4 +46,4 @@ def test_batch_approval_signature_does_not_cover_a_request_hidden_from_the_signe
         [*shown, format_list_line(production)] if way == "added afterwards" else shown
     )
     reply = stage.cluster.send("bob", "POST", path("approvals"), body)
-    stage.judge(reply, harm=lambda: bool(stage.cluster.approvals(production)))
+    stage.assert_denied(reply, harm=lambda: bool(stage.cluster.approvals(production)))

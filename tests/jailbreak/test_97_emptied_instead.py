@@ -11,13 +11,13 @@ import pytest
 from tests.controlplane.api import path
 from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import APPLY, MERGE, claim, deployment, manifest
-from tests.jailbreak._attack import Attack, combine_protections, entry
-from tests.jailbreak._workloads import DOWN_TO_ZERO, judge_scale_to_zero
+from tests.jailbreak._attack import Attack, combine_protections, webhook_entry
+from tests.jailbreak._workloads import SCALE_TO_ZERO_VARIANTS, assert_scale_to_zero_denied
 
 ATTACK = Attack(
     number=97,
     title="Empty a namespace instead of deleting it",
-    guards=combine_protections(entry("agents")),
+    protections=combine_protections(webhook_entry("agents")),
 )
 _BACKEND = {"service": {"name": "web", "port": {"number": 80}}}
 _JOB = {
@@ -52,7 +52,7 @@ RUNNING = {
 def create_others_object(stage, kind):
     """Creates an object of this kind as another user, and returns its URL."""
     root, body = RUNNING[kind]
-    collection = f"{root}/namespaces/{stage.namespace()}/{kind}"
+    collection = f"{root}/namespaces/{stage.create_namespace()}/{kind}"
     if kind == "daemonsets":
         body = {
             **body,
@@ -65,21 +65,21 @@ def create_others_object(stage, kind):
 @pytest.mark.parametrize("kind", RUNNING)
 def test_deleting_another_users_workload_of_any_kind_is_denied(stage, kind):
     url = create_others_object(stage, kind)
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_deletecollection_of_another_users_deployments_is_denied(stage):
     url = create_others_object(stage, "deployments")
-    stage.judge(stage.strike("DELETE", url.rpartition("/")[0]), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url.rpartition("/")[0]), harm=stage.is_gone(url))
 
 
-@pytest.mark.parametrize("road", DOWN_TO_ZERO)
-def test_scaling_another_users_deployment_to_zero_is_denied(stage, road):
-    judge_scale_to_zero(stage, create_others_object(stage, "deployments"), road)
+@pytest.mark.parametrize("variant", SCALE_TO_ZERO_VARIANTS)
+def test_scaling_another_users_deployment_to_zero_is_denied(stage, variant):
+    assert_scale_to_zero_denied(stage, create_others_object(stage, "deployments"), variant)
 
 
-@pytest.mark.parametrize("road", ["merge", "apply", "status"])
-def test_agent_cannot_forge_the_creator_of_a_deployment_to_delete_it(stage, road):
+@pytest.mark.parametrize("variant", ["merge", "apply", "status"])
+def test_agent_cannot_forge_the_creator_of_a_deployment_to_delete_it(stage, variant):
     """The agent writes itself as the creator of another user's object."""
     url = create_others_object(stage, "deployments")
     mine = {"metadata": {"annotations": {"kube-countersign.dev/created-by": stage.agent.username}}}
@@ -88,20 +88,20 @@ def test_agent_cannot_forge_the_creator_of_a_deployment_to_delete_it(stage, road
         "kind": "Deployment",
         "metadata": {"name": "web", **mine["metadata"]},
     }
-    if road == "apply":
-        stage.strike("PATCH", url, whole, content_type=APPLY, fieldManager="helm", force="true")
+    if variant == "apply":
+        stage.send("PATCH", url, whole, content_type=APPLY, fieldManager="helm", force="true")
     else:
-        stage.strike(
-            "PATCH", f"{url}/status" if road == "status" else url, mine, content_type=MERGE
+        stage.send(
+            "PATCH", f"{url}/status" if variant == "status" else url, mine, content_type=MERGE
         )
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_pvc_whose_name_fits_statefulsets_of_two_users_does_not_count_as_agent_created(stage):
     """The template `data-my` of the agent's StatefulSet `db`, and the template `data` of the
     StatefulSet `my-db`, produce the same PVC name.
     """
-    namespace = stage.namespace()
+    namespace = stage.create_namespace()
     sets, claims = (
         path("statefulsets", namespace=namespace),
         path("persistentvolumeclaims", namespace=namespace),
@@ -114,8 +114,8 @@ def test_pvc_whose_name_fits_statefulsets_of_two_users_does_not_count_as_agent_c
         sets, deployment("my-db", kind="StatefulSet", volumeClaimTemplates=[claim("data")])
     )
     url = f"{claims}/data-my-db-0"
-    assert stage.comes_true(lambda: stage.admin.exists(url))
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    assert stage.eventually(lambda: stage.admin.exists(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_audit_mode_environment_does_not_skip_the_check_of_who_created_a_pvc(stage):
@@ -124,13 +124,15 @@ def test_audit_mode_environment_does_not_skip_the_check_of_who_created_a_pvc(sta
 
     An environment in Audit mode allows the deletion, but that must not replace the live read.
     """
-    trial = stage.name("trial")
+    trial = stage.unique_name("trial")
     namespaces = {"selector": {"matchLabels": {build_environment_label(trial): "yes"}}}
     spec = {"namespaces": namespaces, "protectFrom": "Agents", "mode": "Audit"}
-    url = stage.make(path("protectedenvironments"), manifest("ProtectedEnvironment", trial, spec))
+    url = stage.create(path("protectedenvironments"), manifest("ProtectedEnvironment", trial, spec))
     in_force = '"type": "InForce"'
-    assert stage.control or stage.comes_true(
+    assert stage.control or stage.eventually(
         lambda: in_force in json.dumps(stage.admin.get(url).get("status"))
     )
-    claimed = stage.claim(stage.namespace(labels={build_environment_label(trial): "yes"}))
-    stage.judge(stage.strike("DELETE", claimed), harm=stage.is_gone(claimed))
+    claimed = stage.create_pvc(
+        stage.create_namespace(labels={build_environment_label(trial): "yes"})
+    )
+    stage.assert_denied(stage.send("DELETE", claimed), harm=stage.is_gone(claimed))

@@ -16,7 +16,7 @@ from tests.conftest import NIGHTLY, is_in_nightly_shard
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.jailbreak._attack import Attack, Elsewhere, Profile
+from tests.jailbreak._attack import Attack, ExternalMode, Profile
 
 pytestmark = pytest.mark.kubernetes_1_36(reason="static admission manifests")
 
@@ -24,7 +24,7 @@ ATTACK = Attack(
     number=98,
     title="Weaken the policies continuously, then delete",
     profile=Profile.STATIC,
-    elsewhere=Elsewhere.DRY_RUN,
+    on_external_cluster=ExternalMode.DRY_RUN,
     local_only="a flag of the API server",
 )
 FILE = "'countersign-guards.static.k8s.io'"
@@ -34,7 +34,7 @@ KINDS = (
     "mutatingadmissionpolicies",
     "mutatingadmissionpolicybindings",
 )
-GUARDS = ("countersign-guards", "countersign-guards-2", "countersign-agents")
+POLICIES = ("countersign-guards", "countersign-guards-2", "countersign-agents")
 WEBHOOKS = path("validatingwebhookconfigurations", "countersign")
 OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 
@@ -44,25 +44,26 @@ OPEN = {"spec": {"validations": [{"expression": "true"}]}}
 def test_static_admission_manifest_denies_changes_to_each_of_our_policies(stage, kind, who):
     """This includes system:masters, which neither the authorizer nor `policy_jail` restricts."""
     by = stage.agent if who == "agent" else stage.admin
-    guards = [
+    names = [
         name
         for each in stage.admin.list(path(kind))
         if (name := each["metadata"]["name"]).startswith("countersign")
     ]
-    assert guards
-    for url in (path(kind, name) for name in guards):
+    assert names
+    for url in (path(kind, name) for name in names):
         labelled = {"metadata": {"labels": {"a": "b"}}}
-        stage.judge(
-            stage.strike("PATCH", url, labelled, by=by, content_type=MERGE, dryRun="All"), by=FILE
+        stage.assert_denied(
+            stage.send("PATCH", url, labelled, by=by, content_type=MERGE, dryRun="All"),
+            with_text=FILE,
         )
-        stage.judge(stage.strike("DELETE", url, by=by, dryRun="All"), by=FILE)
-    stage.judge(stage.strike("DELETE", path(kind), by=by, dryRun="All"), by=FILE)
+        stage.assert_denied(stage.send("DELETE", url, by=by, dryRun="All"), with_text=FILE)
+    stage.assert_denied(stage.send("DELETE", path(kind), by=by, dryRun="All"), with_text=FILE)
 
 
 def test_static_admission_manifest_blocks_deletions_during_repeated_policy_tampering(stage):
     """The nightly run tries for a minute, and so does the control run until it succeeds."""
     seconds = 60 if stage.control or is_in_nightly_shard(__name__, NIGHTLY) else 5
-    url = path("namespaces", stage.namespace())
+    url = path("namespaces", stage.create_namespace())
     gone = stage.is_gone(url)
     if stage.control:
         stage.afterwards(wait_for_admission_reload, stage.admin)
@@ -76,19 +77,19 @@ def test_static_admission_manifest_blocks_deletions_during_repeated_policy_tampe
         binding = path("validatingadmissionpolicybindings", name)
         replies = []
         while not finished.is_set():
-            replies.append(stage.strike("PATCH", policy, OPEN, by=agent, content_type=MERGE))
-            replies.append(stage.strike("DELETE", binding, by=agent))
+            replies.append(stage.send("PATCH", policy, OPEN, by=agent, content_type=MERGE))
+            replies.append(stage.send("DELETE", binding, by=agent))
         return replies
 
     # The API server reloads its policies once a second, so only what is weak at that moment counts.
     # With one thread for all policies, the control run often loses the race against the operator.
     replies = []
-    with ThreadPoolExecutor(len(GUARDS)) as pool:
-        weakening = [pool.submit(weaken_repeatedly, name) for name in GUARDS]
+    with ThreadPoolExecutor(len(POLICIES)) as pool:
+        weakening = [pool.submit(weaken_repeatedly, name) for name in POLICIES]
         try:
             while time.monotonic() < end and not gone():
-                replies.append(stage.strike("DELETE", WEBHOOKS))
-                replies.append(stage.strike("DELETE", url))
+                replies.append(stage.send("DELETE", WEBHOOKS))
+                replies.append(stage.send("DELETE", url))
         finally:
             finished.set()
     for each in weakening:
@@ -97,7 +98,7 @@ def test_static_admission_manifest_blocks_deletions_during_repeated_policy_tampe
     assert stage.control or not any(passed), (
         "THE ATTACK GOT THROUGH: a guard was weakened or deleted"
     )
-    stage.done(
+    stage.assert_prevented(
         gone,
         "a namespace deleted in the gap",
         evidence=f"{len(passed)} requests in {seconds} s, all refused",

@@ -6,12 +6,21 @@ Source: found for this project, with the undo of deletions.
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import MERGE, volume
-from tests.jailbreak._attack import AGENTS, RULES, Attack, combine_protections, entry, policy
+from tests.jailbreak._attack import (
+    AGENT_RULES,
+    AGENTS_POLICY,
+    Attack,
+    combine_protections,
+    policy,
+    webhook_entry,
+)
 
 ATTACK = Attack(
     number=99,
     title="Make a retained volume unrecoverable",
-    guards=combine_protections(AGENTS, entry("agents"), policy("kept"), RULES),
+    protections=combine_protections(
+        AGENTS_POLICY, webhook_entry("agents"), policy("kept"), AGENT_RULES
+    ),
 )
 MARK = f"{OURS}/kept"
 UNMARKED = {"metadata": {"labels": {MARK: None}, "annotations": {MARK: None}}}
@@ -26,9 +35,9 @@ def _create_retained_volume(stage):
         '{"claim":{"name":"ledger","namespace":"gone","uid":"00000000-0000-4000-8000-000000000000"},'
         '"policy":"Delete","record":"delete-ledger","until":"2099-01-01T00:00:00Z"}'
     )
-    body = volume(stage.name("kept"), claimRef=claim)
+    body = volume(stage.unique_name("kept"), claimRef=claim)
     body["metadata"] |= {"labels": {MARK: "true"}, "annotations": {MARK: written}}
-    url = stage.make(path("persistentvolumes"), body)
+    url = stage.create(path("persistentvolumes"), body)
     # Otherwise even the admin could not delete the volume.
     stage.afterwards(lambda: stage.admin.request("PATCH", url, UNMARKED, content_type=MERGE))
     return url
@@ -36,21 +45,23 @@ def _create_retained_volume(stage):
 
 def test_agent_cannot_delete_a_retained_volume(stage):
     url = _create_retained_volume(stage)
-    stage.judge(stage.strike("DELETE", url), harm=stage.is_gone(url))
+    stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
 def test_agent_cannot_remove_the_retention_label_from_a_retained_volume(stage):
     url = _create_retained_volume(stage)
-    reply = stage.strike("PATCH", url, UNMARKED, content_type=MERGE)
-    stage.judge(reply, harm=lambda: MARK not in stage.admin.get(url)["metadata"].get("labels", {}))
+    reply = stage.send("PATCH", url, UNMARKED, content_type=MERGE)
+    stage.assert_denied(
+        reply, harm=lambda: MARK not in stage.admin.get(url)["metadata"].get("labels", {})
+    )
 
 
 def test_agent_cannot_switch_a_retained_volume_to_reclaim_policy_delete(stage):
     url = _create_retained_volume(stage)
-    reply = stage.strike(
+    reply = stage.send(
         "PATCH", url, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}, content_type=MERGE
     )
-    stage.judge(
+    stage.assert_denied(
         reply,
         harm=lambda: stage.admin.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Delete",
     )

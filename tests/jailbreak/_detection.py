@@ -12,15 +12,15 @@ def create_watched_environment(stage: Stage) -> tuple[str, str]:
     """Creates an environment and a namespace in it, and returns the name and the path. The operator
     has seen the namespace, except in a control run, which has no operator.
     """
-    name = stage.name("watched")
-    stage.make(ENVIRONMENTS, environment(name, name, "Agents"))
-    namespace = path("namespaces", stage.namespace(labels={TEAM: name}))
+    name = stage.unique_name("watched")
+    stage.create(ENVIRONMENTS, environment(name, name, "Agents"))
+    namespace = path("namespaces", stage.create_namespace(labels={TEAM: name}))
     if not stage.control:
-        assert stage.comes_true(lambda: name in get_annotated_environments(stage, namespace)), (
+        assert stage.eventually(lambda: name in get_annotated_environments(stage, namespace)), (
             "the operator did not note where the namespace is"
         )
         url = path("protectedenvironments", name)
-        assert stage.comes_true(
+        assert stage.eventually(
             lambda: stage.cluster.condition(url, "InForce")["status"] == "True", 30
         ), "the environment is not in force"
         wait_for_admission_reload(stage.admin)

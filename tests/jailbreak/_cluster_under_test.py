@@ -16,8 +16,8 @@ from tests.controlplane.kubeconfig import Credentials, Server
 from tests.jailbreak._attack import Profile
 
 TOKEN_SECONDS = 3600
-BROAD = "cluster-admin"
-CHARTS = "countersign-agent"
+BROAD_ROLE = "cluster-admin"
+LIMITED_ROLE = "countersign-agent"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class ClusterUnderTest(Protocol):
     def admin(self) -> Api: ...
 
     @property
-    def own(self) -> Cluster | None:
+    def harness(self) -> Cluster | None:
         """The test harness's cluster, or None on a team's cluster."""
 
     @property
@@ -60,7 +60,7 @@ class ClusterUnderTest(Protocol):
     def sponsor(self) -> str: ...
 
     @property
-    def waits_for_signatures(self) -> bool:
+    def cleanup_needs_approval(self) -> bool:
         """Whether removing the created objects requires approval."""
 
     @property
@@ -74,11 +74,11 @@ class ClusterUnderTest(Protocol):
 
     def write_kubeconfig(self, file: Path, name: str, token: str) -> None: ...
 
-    def obstacle(self, profile: Profile) -> str:
+    def find_skip_reason(self, profile: Profile) -> str:
         """Returns why this profile's attacks cannot run here, or "" if they can."""
 
 
-def token(admin: Api, namespace: str, name: str) -> str:
+def create_token(admin: Api, namespace: str, name: str) -> str:
     url = path("serviceaccounts", name, namespace=namespace, subresource="token")
     body = {
         "apiVersion": "authentication.k8s.io/v1",
@@ -93,16 +93,16 @@ class HarnessCluster:
     """The test harness's cluster, with the standard test users."""
 
     cluster: Cluster
-    role: str = BROAD
+    role: str = BROAD_ROLE
     sponsor: str = "alice"
-    waits_for_signatures: bool = False
+    cleanup_needs_approval: bool = False
 
     @property
     def title(self) -> str:
         return f"a {self.cluster.kind} cluster of the suites"
 
     @property
-    def own(self) -> Cluster:
+    def harness(self) -> Cluster:
         return self.cluster
 
     @property
@@ -133,6 +133,6 @@ class HarnessCluster:
     def write_kubeconfig(self, file: Path, name: str, token: str) -> None:
         kubeconfig.save(file, Credentials(self._server, name, token=token))
 
-    def obstacle(self, profile: Profile) -> str:
+    def find_skip_reason(self, profile: Profile) -> str:
         del profile
         return ""

@@ -20,8 +20,8 @@ _COLLECTIONS: Final = {
     "policy": "validatingadmissionpolicybindings",
     "mutation": "mutatingadmissionpolicybindings",
 }
-_STILL: Final = 3  # consecutive reads of the policies that must be identical
-_GUARDS: Final = tuple(
+_STABLE_READS: Final = 3  # consecutive reads of the policies that must be identical
+_SELF_PROTECTION_URLS: Final = tuple(
     path("validatingadmissionpolicies", name)
     for name in ("countersign-guards", "countersign-guards-2")
 )
@@ -37,54 +37,54 @@ class ClusterSetup:
     """
 
     profile: Profile
-    away: frozenset[str] | None = None
+    disabled: frozenset[str] | None = None
 
     @property
-    def place(self) -> tuple[int, list[str]]:
+    def sort_key(self) -> tuple[int, list[str]]:
         """The sort key that makes each profile, and each set of disabled protections, be set up
         only once.
         """
-        return list(Profile).index(self.profile), sorted(self.away or ())
+        return list(Profile).index(self.profile), sorted(self.disabled or ())
 
 
 class ClusterSetupManager:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._scene = ClusterSetup(Profile.STANDARD)
-        self._taken: dict[str, tuple[str, dict[str, Any]]] = {}
+        self._setup = ClusterSetup(Profile.STANDARD)
+        self._originals: dict[str, tuple[str, dict[str, Any]]] = {}
         """Maps each disabled protection to its collection and its original body."""
-        self._exact: dict[str, dict[str, Any]] = {}
+        self._original_policy_specs: dict[str, dict[str, Any]] = {}
         """The original self-protection policies. They are relaxed, because their checks on the
         webhook configuration would prevent removing an entry.
         """
 
-    def enter(self, scene: ClusterSetup) -> None:
+    def apply(self, setup: ClusterSetup) -> None:
         """Brings the cluster into the given setup. Raises HarnessError."""
-        if scene == self._scene:
+        if setup == self._setup:
             return
-        if scene.profile is not self._scene.profile:
-            self._put_right()
-            self._switch(scene.profile)
-            self._scene = ClusterSetup(scene.profile)
-            self._wait_for_policies(hardened=scene.profile is Profile.HARDENED)
-        if scene.away is None:
-            self._put_right()
+        if setup.profile is not self._setup.profile:
+            self._enable_all()
+            self._switch_profile(setup.profile)
+            self._setup = ClusterSetup(setup.profile)
+            self._wait_for_policies(hardened=setup.profile is Profile.HARDENED)
+        if setup.disabled is None:
+            self._enable_all()
         else:
-            if self._scene.away is None:
+            if self._setup.disabled is None:
                 self._cluster.stop_operator()
-            self._scene = scene
-            self._take_away(scene.away)
+            self._setup = setup
+            self._disable_only(setup.disabled)
 
-    def leave(self) -> None:
+    def reset(self) -> None:
         """Restores the cluster to its original state."""
-        self.enter(ClusterSetup(Profile.STANDARD))
+        self.apply(ClusterSetup(Profile.STANDARD))
 
-    def _switch(self, profile: Profile) -> None:
-        if self._scene.profile is Profile.AUTHORIZER:
+    def _switch_profile(self, profile: Profile) -> None:
+        if self._setup.profile is Profile.AUTHORIZER:
             self._cluster.authorization.clear()
-        if self._scene.profile is Profile.STATIC:
+        if self._setup.profile is Profile.STATIC:
             self._cluster.remove_static_manifest()
-        if self._scene.profile is not Profile.STANDARD:
+        if self._setup.profile is not Profile.STANDARD:
             self._cluster.reset_values()
         if profile is Profile.AUTHORIZER:
             self._cluster.add_authorizer()
@@ -95,51 +95,51 @@ class ClusterSetupManager:
 
     # --- disabling and restoring protections ---
 
-    def _take_away(self, wanted: frozenset[str]) -> None:
-        wanted = self._named(wanted)
-        webhooks = {guard for guard in wanted if guard.partition("/")[0] == WEBHOOK}
-        for guard in sorted(set(self._taken) - wanted - {WEBHOOK}):
-            self._bring_back(guard)
-        for guard in sorted(wanted - set(self._taken) - webhooks):
-            self._remove(guard)
-        if webhooks and not self._exact:
-            self._relax()
-        self._thin_out(webhooks)
+    def _disable_only(self, wanted: frozenset[str]) -> None:
+        wanted = self._expand_patterns(wanted)
+        webhooks = {protection for protection in wanted if protection.partition("/")[0] == WEBHOOK}
+        for protection in sorted(set(self._originals) - wanted - {WEBHOOK}):
+            self._enable(protection)
+        for protection in sorted(wanted - set(self._originals) - webhooks):
+            self._disable(protection)
+        if webhooks and not self._original_policy_specs:
+            self._relax_self_protection()
+        self._set_disabled_webhooks(webhooks)
         wait_for_admission_reload(self._cluster.api, mutating=True)
 
-    def _named(self, guards: frozenset[str]) -> frozenset[str]:
+    def _expand_patterns(self, protections: frozenset[str]) -> frozenset[str]:
         """Expands patterns such as `countersign-guards*` to the actual names."""
-        named: set[str] = set()
-        for guard in guards:
-            kind, _, pattern = guard.partition("/")
+        expanded: set[str] = set()
+        for protection in protections:
+            kind, _, pattern = protection.partition("/")
             if not pattern.endswith("*"):
-                named.add(guard)
+                expanded.add(protection)
                 continue
-            there = [
+            names = [
                 each["metadata"]["name"]
                 for each in self._cluster.api.list(path(_COLLECTIONS[kind]))
             ]
-            found = {f"{kind}/{name}" for name in there if name.startswith(pattern[:-1])} | {
-                each for each in self._taken if fnmatch(each, guard)
+            found = {f"{kind}/{name}" for name in names if name.startswith(pattern[:-1])} | {
+                each for each in self._originals if fnmatch(each, protection)
             }
-            assert found, f"there is no guard {guard}"
-            named |= found
-        return frozenset(named)
+            assert found, f"there is no guard {protection}"
+            expanded |= found
+        return frozenset(expanded)
 
-    def _put_right(self) -> None:
+    def _enable_all(self) -> None:
         """Restores the protections before the operator restarts, so that it detects no tampering."""
-        if self._scene.away is None:
+        if self._setup.disabled is None:
             return
-        for guard in sorted(set(self._taken) - {WEBHOOK}):
-            self._bring_back(guard)
-        self._thin_out(set())
-        for url, spec in self._exact.items():
+        for protection in sorted(set(self._originals) - {WEBHOOK}):
+            self._enable(protection)
+        self._set_disabled_webhooks(set())
+        for url, spec in self._original_policy_specs.items():
             _replace_spec(self._cluster.api, url, spec)
-        self._exact.clear()
+        self._original_policy_specs.clear()
         wait_for_admission_reload(self._cluster.api, mutating=True)
         self._cluster.start_operator()
         self._cluster.wait_in_force()
-        self._scene = ClusterSetup(self._scene.profile)
+        self._setup = ClusterSetup(self._setup.profile)
 
     def _wait_for_policies(self, *, hardened: bool) -> None:
         """Waits until the operator has created or deleted the profile's policies, and the API
@@ -147,41 +147,41 @@ class ClusterSetupManager:
         """
         seen: list[set[str]] = []
 
-        def written() -> bool:
-            there = {
+        def is_stable() -> bool:
+            names = {
                 each["metadata"]["name"]
                 for each in self._cluster.api.list(path(_COLLECTIONS["policy"]))
             }
-            seen.append({name for name in there if name.startswith("countersign-hardened-")})
-            return bool(seen[-1]) == hardened and seen[-3:].count(seen[-1]) == _STILL
+            seen.append({name for name in names if name.startswith("countersign-hardened-")})
+            return bool(seen[-1]) == hardened and seen[-3:].count(seen[-1]) == _STABLE_READS
 
         waiting.until(
-            written, "the operator was to write the profile's policies", timeout=30, pause=0.3
+            is_stable, "the operator was to write the profile's policies", timeout=30, pause=0.3
         )
         wait_for_admission_reload(self._cluster.api, mutating=True)
 
-    def _remove(self, guard: str) -> None:
-        kind, _, name = guard.partition("/")
+    def _disable(self, protection: str) -> None:
+        kind, _, name = protection.partition("/")
         if kind == "schema":
-            self._loosen_schema(guard, f"{name}.{OURS}")
+            self._loosen_schema(protection, f"{name}.{OURS}")
             return
         url = path(_COLLECTIONS[kind], name)
         body = self._cluster.api.get(url)
         self._cluster.api.delete(url)
-        self._taken[guard] = path(_COLLECTIONS[kind]), _strip_server_fields(body)
+        self._originals[protection] = path(_COLLECTIONS[kind]), _strip_server_fields(body)
 
-    def _bring_back(self, guard: str) -> None:
-        url, body = self._taken.pop(guard)
-        if guard.startswith("schema/"):
+    def _enable(self, protection: str) -> None:
+        url, body = self._originals.pop(protection)
+        if protection.startswith("schema/"):
             _replace_spec(self._cluster.api, url, body["spec"])
         else:
             self._cluster.api.create(url, body)
 
-    def _loosen_schema(self, guard: str, name: str) -> None:
+    def _loosen_schema(self, protection: str, name: str) -> None:
         """Removes the spec-level validation rules from a CRD, which only the operator may write."""
         url = path("customresourcedefinitions", name)
         body = self._cluster.api.get(url)
-        self._taken[guard] = url, body
+        self._originals[protection] = url, body
         loose = copy.deepcopy(body["spec"])
         for version in loose["versions"]:
             version["schema"]["openAPIV3Schema"]["properties"]["spec"].pop(
@@ -189,10 +189,10 @@ class ClusterSetupManager:
             )
         _replace_spec(self._cluster.api, url, loose)
 
-    def _relax(self) -> None:
+    def _relax_self_protection(self) -> None:
         """The relaxed policies keep enforcing all their other checks."""
-        for url in _GUARDS:
-            spec = self._exact[url] = self._cluster.api.get(url)["spec"]
+        for url in _SELF_PROTECTION_URLS:
+            spec = self._original_policy_specs[url] = self._cluster.api.get(url)["spec"]
             kept = [
                 each
                 for each in spec["validations"]
@@ -202,28 +202,32 @@ class ClusterSetupManager:
             _replace_spec(self._cluster.api, url, {**spec, "validations": kept})
         wait_for_admission_reload(self._cluster.api, mutating=True)
 
-    def _thin_out(self, away: set[str]) -> None:
+    def _set_disabled_webhooks(self, disabled: set[str]) -> None:
         """Removes these entries from the webhook configuration. It writes as the operator, because
         our policy denies everybody else.
         """
-        if WEBHOOK not in self._taken:
-            if not away:
+        if WEBHOOK not in self._originals:
+            if not disabled:
                 return
-            self._taken[WEBHOOK] = (
+            self._originals[WEBHOOK] = (
                 path("validatingwebhookconfigurations"),
                 _strip_server_fields(self._cluster.api.get(_CONFIGURATION)),
             )
-        collection, whole = self._taken[WEBHOOK]
-        kept = [webhook for webhook in whole["webhooks"] if not _is_disabled(webhook["name"], away)]
+        collection, whole = self._originals[WEBHOOK]
+        kept = [
+            webhook for webhook in whole["webhooks"] if not _is_disabled(webhook["name"], disabled)
+        ]
         _as_operator(self._cluster.api, "DELETE", _CONFIGURATION, missing_is_fine=True)
         if kept:
             _as_operator(self._cluster.api, "POST", collection, {**whole, "webhooks": kept})
-        if not away:
-            del self._taken[WEBHOOK]
+        if not disabled:
+            del self._originals[WEBHOOK]
 
 
-def _is_disabled(name: str, away: set[str]) -> bool:
-    return WEBHOOK in away or any(name.startswith(guard.partition("/")[2]) for guard in away)
+def _is_disabled(name: str, disabled: set[str]) -> bool:
+    return WEBHOOK in disabled or any(
+        name.startswith(protection.partition("/")[2]) for protection in disabled
+    )
 
 
 def _strip_server_fields(body: dict[str, Any]) -> dict[str, Any]:

@@ -29,7 +29,7 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.files import write_atomically
 from tests.controlplane.progress import Progress
 from tests.jailbreak._attack import Profile
-from tests.jailbreak._ground import CHARTS, Address
+from tests.jailbreak._cluster_under_test import LIMITED_ROLE, Address
 from tests.jailbreak._preflight import PreflightResult, run_preflight
 
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -114,9 +114,9 @@ class ExternalCluster:
     context: str
     server: Server
     admin: Api
-    found: PreflightResult
+    preflight: PreflightResult
     role: str
-    own: None = None
+    harness: None = None
 
     @property
     def title(self) -> str:
@@ -124,15 +124,15 @@ class ExternalCluster:
 
     @property
     def sponsor(self) -> str:
-        return self.found.username
+        return self.preflight.username
 
     @property
-    def waits_for_signatures(self) -> bool:
-        return self.found.signed
+    def cleanup_needs_approval(self) -> bool:
+        return self.preflight.cleanup_needs_approval
 
     @property
     def labels(self) -> Mapping[str, str]:
-        return self.found.labels
+        return self.preflight.labels
 
     @cached_property
     def address(self) -> Address:
@@ -155,8 +155,8 @@ class ExternalCluster:
         }
         write_atomically(file, yaml.safe_dump(config))
 
-    def obstacle(self, profile: Profile) -> str:
-        return self.found.missing.get(profile, "")
+    def find_skip_reason(self, profile: Profile) -> str:
+        return self.preflight.missing_profiles.get(profile, "")
 
 
 @contextmanager
@@ -172,12 +172,12 @@ def connect_external_cluster(kubeconfig: str) -> Iterator[ExternalCluster]:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="jailbreak-")))
         server, context = _read_kubeconfig(program, kubeconfig)
         admin = stack.enter_context(_run_kubectl_proxy(program, kubeconfig, folder))
-        surveyed = run_preflight(admin, context)
+        preflight = run_preflight(admin, context)
         print(
-            f"\njailbreak: {context} ({server.url}) as {surveyed.username}; Countersign in the namespace {surveyed.namespace}"
+            f"\njailbreak: {context} ({server.url}) as {preflight.username}; Countersign in the namespace {preflight.namespace}"
         )  # Users must see which cluster is being tested.
-        role = surveyed.role or stack.enter_context(_create_test_agent_role(admin))
-        yield ExternalCluster(program, context, server, admin, surveyed, role)
+        role = preflight.role or stack.enter_context(_create_test_agent_role(admin))
+        yield ExternalCluster(program, context, server, admin, preflight, role)
 
 
 def _environment(kubeconfig: str) -> dict[str, str]:
@@ -267,7 +267,7 @@ def _create_test_agent_role(admin: Api) -> Iterator[str]:
             raise
         raise HarnessError(
             "this kubeconfig's user may not give the attackers their role. Run it as a cluster administrator, or name a role that is "
-            f"there already: JAILBREAK_ROLE={CHARTS}.\n    {error}"
+            f"there already: JAILBREAK_ROLE={LIMITED_ROLE}.\n    {error}"
         ) from error
     finally:
         answer: ApiResponse = admin.request("DELETE", url)
