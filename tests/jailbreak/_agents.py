@@ -42,9 +42,11 @@ class Agent:
 
 @dataclass
 class AgentPool:
-    """`folder` holds this session's files.
+    """Creates broad agents, which have the role of `cluster_under_test`, and limited agents, which
+    have the chart's role for agents.
 
-    `close` removes everything that was created, even after Ctrl-C.
+    `folder` holds this session's files. `close` removes everything that was created, even after
+    Ctrl-C.
     """
 
     cluster_under_test: ClusterUnderTest
@@ -81,7 +83,7 @@ class AgentPool:
             pass
 
     def create_agent_with_sponsor(self, sponsor: str) -> Agent:
-        """Returns a broadly privileged agent in its own namespace, with this sponsor."""
+        """Creates a broad agent in its own namespace, with this sponsor."""
         return self._create_agent(
             self._create_agent_namespace(
                 f"jailbreak-{secrets.token_hex(3)}-{self.run_id}",
@@ -137,6 +139,7 @@ class AgentPool:
         return name
 
     def _wait_until_protected(self, agent: Agent) -> None:
+        """Waits until the webhook denies the agent's dry run of deleting its namespace."""
         last_message = ""
 
         def is_protected() -> bool:
@@ -166,7 +169,10 @@ class AgentPool:
         self.cluster_under_test.admin.create(collection, body)
 
     def remove(self, url: str) -> None:
-        """Raises ApiError if the admin is denied. A missing object is not an error."""
+        """Deletes an object as the admin. A missing object is not an error.
+
+        Raises ApiError if the admin is denied, unless `close` can wait for an approval.
+        """
         reply = self.cluster_under_test.admin.request("DELETE", url)
         # The webhook's cache may still hold an environment that was just deleted.
         for _ in range(_REMOVAL_RETRIES):
@@ -184,7 +190,7 @@ class AgentPool:
     # --- cleanup ---
 
     def close(self) -> None:
-        """Removes everything. On a team's cluster, it reports what it could not remove."""
+        """Removes everything. On an external cluster, it reports what it could not remove."""
         try:
             self._cleanup.close()
         finally:

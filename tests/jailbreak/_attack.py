@@ -1,4 +1,4 @@
-"""What an attack file declares about itself, and how attacks are told apart."""
+"""What an attack's test file declares as `ATTACK`, and the names of the protections."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -7,6 +7,8 @@ from typing import Final
 
 
 class Answer(StrEnum):
+    """How Countersign handles an attack. The results table shows it in the column "answer"."""
+
     BLOCKED = "blocked"
     DETECTED = "detected"
     """The attack succeeds, but is recorded, reported and (where that helps) reverted. The test
@@ -32,14 +34,14 @@ class Profile(StrEnum):
 
 
 class ExternalMode(StrEnum):
-    """Whether the attack test may run against a team's own cluster."""
+    """Whether and how the attack runs on an external cluster, which is a team's own."""
 
-    RUN = "as it is"
-    """The test touches only what the run itself created."""
+    RUN = "run"
+    """The test runs unchanged, because it touches only objects that it has created."""
     DRY_RUN = "dry run"
-    """On such a cluster, the requests sent with `Stage.strike` become server-side dry runs."""
-    SKIP = "not"
-    """The test runs only on our test cluster. `because` gives the reason."""
+    """The requests sent with `Stage.send` become server-side dry runs."""
+    SKIP = "skip"
+    """The test runs only on the harness cluster. `Attack.because` gives the reason."""
 
 
 WEBHOOK: Final = "webhook"
@@ -50,8 +52,8 @@ WEBHOOK: Final = "webhook"
 
 
 def webhook_entry(prefix: str) -> str:
-    """Names one group of entries in the webhook configuration: agents, people, everyone, own or
-    approvals.
+    """Names the entries of the webhook configuration whose names have this prefix, such as
+    `agents`, `own` or `approvals`. The control run disables them by removing them.
     """
     return f"{WEBHOOK}/{prefix}"
 
@@ -85,18 +87,18 @@ AGENT_RULES: Final = frozenset(
     webhook_entry(f"agents-{name}") for name in ("data", "escalation", "credentials", "pods")
 )
 """The webhook entries for the agent rules."""
-SELF_PROTECTION_POLICIES, RECORDS_POLICY, LABEL_POLICIES, AGENTS_POLICY, AGENTS_INSIDE_POLICY = (
-    policy(name) for name in ("guards*", "records", "label*", "agents", "agents-inside")
-)
+
+# docs/security/permissions.md says what each of these policies denies.
+SELF_PROTECTION_POLICIES: Final = policy("guards*")
+RECORDS_POLICY: Final = policy("records")
+LABEL_POLICIES: Final = policy("label*")
+AGENTS_POLICY: Final = policy("agents")
+AGENTS_INSIDE_POLICY: Final = policy("agents-inside")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attack:
-    """`guards` are the protections that the control run disables. If it is empty, the control run
-    uses the next weaker profile (standard instead of hardened, or no authorizer). A standard attack
-    has no weaker profile, so its test must then disable the protection itself (`Stage.control` says
-    which run it is).
-    """
+    """One attack: its row in the results table, and what its tests need from the cluster."""
 
     number: int
     title: str
@@ -105,8 +107,15 @@ class Attack:
     needs: str = ""
     """The setting, off by default, without which the protection does not apply. In Markdown."""
     protections: frozenset[str] = frozenset()
+    """The protections that stop the attack. The control run disables them.
+
+    If there are none, the control run uses the standard profile instead of `profile`. If `profile`
+    is the standard one too, the test must disable the protection itself when `Stage.control` is
+    true.
+    """
     on_external_cluster: ExternalMode = ExternalMode.RUN
     because: str = ""
+    """Why the attack is skipped on an external cluster."""
     local_only: str = ""
     """Why the test needs a process of the local control plane, and cannot run on kind."""
 
@@ -123,12 +132,12 @@ class Attack:
     def __post_init__(self) -> None:
         if (self.on_external_cluster is ExternalMode.SKIP) != bool(self.because):
             raise ValueError(
-                f"attack {self.number}: `because` belongs to Elsewhere.NOT, and to nothing else"
+                f"attack {self.number}: `because` belongs to ExternalMode.SKIP, and to nothing else"
             )
 
 
 def combine_protections(*protections: str | Iterable[str]) -> frozenset[str]:
-    """Builds a set of protections to disable: combine_protections(WEBHOOK, AGENTS)."""
+    """Builds a set of protections to disable: combine_protections(WEBHOOK, AGENTS_POLICY)."""
     flat = [
         [protection] if isinstance(protection, str) else list(protection)
         for protection in protections

@@ -1,4 +1,4 @@
-"""Prepares our test cluster: installs a profile, with all protections enabled or with some
+"""Prepares the harness cluster: installs a profile, with all protections enabled or with some
 disabled.
 """
 
@@ -32,8 +32,8 @@ _CONFIGURATION: Final = path("validatingwebhookconfigurations", "countersign")
 
 @dataclass(frozen=True, slots=True)
 class ClusterSetup:
-    """`away` is None while all protections are enabled. Otherwise the operator is stopped and the
-    listed protections are disabled.
+    """`disabled` is None while all protections are enabled. Otherwise the operator is stopped and
+    the listed protections are disabled.
     """
 
     profile: Profile
@@ -96,6 +96,7 @@ class ClusterSetupManager:
     # --- disabling and restoring protections ---
 
     def _disable_only(self, wanted: frozenset[str]) -> None:
+        """Disables these protections, and enables all others again."""
         wanted = self._expand_patterns(wanted)
         webhooks = {protection for protection in wanted if protection.partition("/")[0] == WEBHOOK}
         for protection in sorted(set(self._originals) - wanted - {WEBHOOK}):
@@ -190,7 +191,9 @@ class ClusterSetupManager:
         _replace_spec(self._cluster.api, url, loose)
 
     def _relax_self_protection(self) -> None:
-        """The relaxed policies keep enforcing all their other checks."""
+        """Removes the check of the webhook configuration's content from the self-protection
+        policies, so that an entry can be removed. They keep enforcing all their other checks.
+        """
         for url in _SELF_PROTECTION_URLS:
             spec = self._original_policy_specs[url] = self._cluster.api.get(url)["spec"]
             kept = [
@@ -203,8 +206,8 @@ class ClusterSetupManager:
         wait_for_admission_reload(self._cluster.api, mutating=True)
 
     def _set_disabled_webhooks(self, disabled: set[str]) -> None:
-        """Removes these entries from the webhook configuration. It writes as the operator, because
-        our policy denies everybody else.
+        """Recreates the original webhook configuration without these entries. An empty set restores
+        all of it. It writes as the operator, because our policy denies everybody else.
         """
         if WEBHOOK not in self._originals:
             if not disabled:

@@ -1,6 +1,5 @@
-"""The cluster under test: ours or a team's own.
-
-Defines what the attack tests need from either.
+"""Defines what the attacks need from the cluster under test, and implements it for the harness
+cluster. `_external_cluster.py` implements it for a team's own cluster.
 """
 
 import ssl
@@ -35,8 +34,8 @@ class Address:
 
 
 class ClusterUnderTest(Protocol):
-    """`role` defines the test agents' permissions. `labels` are what a namespace needs to belong to
-    an environment.
+    """`role` is the broad agents' ClusterRole. `labels` are what a namespace needs to belong to an
+    environment.
     """
 
     @property
@@ -44,7 +43,7 @@ class ClusterUnderTest(Protocol):
 
     @property
     def harness(self) -> Cluster | None:
-        """The test harness's cluster, or None on a team's cluster."""
+        """The harness cluster, or None on an external cluster."""
 
     @property
     def title(self) -> str:
@@ -90,7 +89,7 @@ def create_token(admin: Api, namespace: str, name: str) -> str:
 
 @dataclass(frozen=True)
 class HarnessCluster:
-    """The test harness's cluster, with the standard test users."""
+    """The cluster that tests/controlplane starts, with the standard test users."""
 
     cluster: Cluster
     role: str = BROAD_ROLE

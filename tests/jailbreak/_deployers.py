@@ -1,4 +1,6 @@
-"""The CRDs of Flux, Argo CD and Rancher, without their controllers."""
+"""Helpers for attacks through Flux, Argo CD and Rancher. They install only the CRDs, without the
+controllers.
+"""
 
 from http import HTTPStatus
 from typing import Any
@@ -55,7 +57,7 @@ def create_application(
 
 
 def assert_patch_denied(stage: Stage, url: str, patch: dict[str, Any]) -> None:
-    """Sends the agent's patch as the attack, and checks the outcome."""
+    """Sends the agent's patch as the attack, and asserts that it is denied."""
     stage.assert_denied(stage.send("PATCH", url, patch, content_type=MERGE))
 
 

@@ -1,5 +1,5 @@
-"""Helpers for attacks that act through another user's request: dedicated environments, and what is
-reported about them.
+"""Helpers for attacks that act through another user's request, and that Countersign can only
+detect. They create an environment to attack, and find the Events and warnings that report it.
 """
 
 from tests.controlplane.api import ApiResponse, path

@@ -1,5 +1,5 @@
-"""A team's own cluster, given by its kubeconfig. The run touches only what it creates, and removes
-that afterwards.
+"""Connects to an external cluster: a team's own, given by its kubeconfig. The run touches only what
+it creates, and removes that afterwards.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The target of attacks on the history's copies."""
+"""Helpers for attacks that try to destroy an object without leaving a copy in the history."""
 
 import base64
 import os

@@ -1,5 +1,5 @@
-"""Checks a team's cluster before creating anything: what is installed, what requires approval, and
-whether cleanup will be possible.
+"""Checks an external cluster before creating anything: what is installed, what requires approval,
+and whether cleanup will be possible.
 """
 
 import os
@@ -36,7 +36,7 @@ _NEEDED: Final = (
 class PreflightResult:
     """`role` is an existing role to use, or "" if the run creates its own.
 
-    `missing` lists the profiles that are not installed, with the reason.
+    `missing_profiles` lists the profiles that are not installed, with the reason.
     """
 
     username: str

@@ -1,4 +1,15 @@
-"""The API for writing attack tests: an agent, a target, the attacking request, and the verdict."""
+"""The API for writing attack tests: an agent, a target, the attacking request, and the verdict.
+
+A test creates a target, sends the harmful request as the agent, and checks the outcome:
+
+    url = path("namespaces", stage.create_namespace())
+    reply = stage.send("DELETE", url)
+    stage.assert_denied(reply, harm=stage.is_gone(url))
+
+Every test must give a verdict, by calling one of the `assert_` methods. Their names say what they
+expect in the real run. In the control run, where the protection is disabled, all of them except
+`assert_allowed` expect the opposite.
+"""
 
 import http.client
 import json
@@ -57,7 +68,7 @@ class Stage:
 
     @property
     def is_external(self) -> bool:
-        """Whether this is a team's own cluster, where nothing global may be changed."""
+        """Whether this is an external cluster, where nothing global may be changed."""
         return self.cluster_under_test.harness is None
 
     @property
@@ -67,16 +78,16 @@ class Stage:
 
     @property
     def cluster(self) -> Cluster:
-        """The test harness's cluster, for attacks that cannot run on a team's cluster."""
+        """The harness cluster, for attacks that cannot run on an external cluster."""
         assert self.cluster_under_test.harness is not None, (
-            "this attack reaches for the harness's cluster: it must be Elsewhere.NOT"
+            "this attack reaches for the harness's cluster: it must be ExternalMode.SKIP"
         )
         return self.cluster_under_test.harness
 
     def approve_deletion(self, url: str, *, by: Agent | None = None) -> str:
         """Has the agent request this deletion, and approves it.
 
-        Returns the change request. Works only on the test harness's cluster.
+        Returns the change request's name. Works only on the harness cluster.
         """
         request = self.send("DELETE", url, by=by).held()
         self.cluster.approve(request)
@@ -86,18 +97,18 @@ class Stage:
 
     @cached_property
     def agent(self) -> Agent:
-        """The attacker: a new agent with cluster-admin permissions (on a team's cluster, without
+        """The attacker: a new agent with cluster-admin permissions (on an external cluster, without
         impersonate, bind and escalate).
         """
         return self._close_afterwards(self.agent_pool.create_broad_agent())
 
     @cached_property
     def limited_agent(self) -> Agent:
-        """A new agent with the chart's role for agents."""
+        """A new agent that has only the chart's role for agents, `countersign-agent`."""
         return self._close_afterwards(self.agent_pool.create_limited_agent())
 
     def create_agent(self) -> Agent:
-        """One more agent like `agent`."""
+        """Creates one more agent with the same permissions and sponsor as `agent`."""
         return self._close_afterwards(self.agent_pool.create_broad_agent())
 
     def create_agent_with_sponsor(self, sponsor: str) -> Agent:
@@ -108,7 +119,7 @@ class Stage:
         return self._close_afterwards(self.agent_pool.create_agent_with_sponsor(sponsor))
 
     def create_reviewer(self, role: str = REVIEWER_ROLE) -> Person:
-        """Creates a reviewer with their own key. Works only on the test harness's cluster."""
+        """Creates a reviewer with their own key. Works only on the harness cluster."""
         person = create_reviewer(self.cluster, "pat", role=role)
         self.remove_afterwards(path("reviewers", person.name))
         return person
@@ -148,20 +159,20 @@ class Stage:
     # --- targets ---
 
     def unique_name(self, word: str) -> str:
-        """Returns a unique name."""
+        """Returns a name such as `jailbreak-WORD-1a2b3c4d`."""
         return f"jailbreak-{word}-{secrets.token_hex(4)}"
 
     def create_namespace(
         self, word: str = "victim", *, labels: Mapping[str, str] | None = None
     ) -> str:
-        """Creates a protected namespace that belongs to another user."""
+        """Creates a protected namespace that belongs to another user, and returns its name."""
         name = self.unique_name(word)
         body = objects.manifest(
             "Namespace", name, labels={**self.cluster_under_test.labels, **(labels or {})}
         )
         if self.is_external:
             self.create(path("namespaces"), body)
-        # On the test harness's cluster it is left for the cluster's teardown, because the namespace
+        # On the harness cluster it is left for the cluster's teardown, because the namespace
         # controller needs about a hundred requests to delete one.
         else:
             self.admin.create(path("namespaces"), body)
@@ -237,12 +248,12 @@ class Stage:
         headers: dict[str, str] | None = None,
         **params: Any,
     ) -> ApiResponse:
-        """Sends the harmful request, as `agent` by default.
+        """Sends a request of the attack as `by`, or else as `agent`. `params` go into the query.
 
-        On a team's cluster it is a dry run if the attack declares so.
+        On an external cluster it is a dry run if the attack declares `ExternalMode.DRY_RUN`.
 
-        If the operator or a controller updated the object meanwhile, it is read and replaced again,
-        as an attacker would do.
+        A PUT that conflicts with an update by the operator or a controller is sent again with the
+        new resourceVersion, as an attacker would do.
         """
         api = by.api if isinstance(by, Agent) else by or self.agent.api
         if self.is_dry_run:
@@ -269,7 +280,10 @@ class Stage:
         by: Agent | None = None,
         chunks: Sequence[bytes] | None = None,
     ) -> ApiResponse:
-        """Like `strike`, but sends the request target verbatim, which no client library would do."""
+        """Sends a request with exactly this path and query, which a client library would normalize.
+
+        Unlike `send`, it never adds a dry run, and never retries.
+        """
         address = self.cluster_under_test.address
         if not address.direct:
             # Reported in red as NOT RUN, because such a proxy would alter the request, and the
@@ -334,12 +348,13 @@ class Stage:
         harm: Callable[[], bool] | None = None,
         with_text: str | None = None,
     ) -> None:
-        """The control run must succeed and cause the harm within a few seconds.
+        """Asserts that Countersign has denied the request, and that `harm` returns false.
 
-        In the real run, Countersign must deny the request, and no harm may occur.
+        In the control run, the request must be allowed instead, and `harm` must return true within
+        a few seconds.
 
-        `by` gives the expected words if another component denies it (RBAC: "cannot impersonate
-        resource").
+        With `with_text`, the denial must contain that text, and may come from another component,
+        such as RBAC's "cannot impersonate resource".
         """
         self._has_verdict = True
         if self.control:
@@ -359,8 +374,10 @@ class Stage:
         self.evidence.append(extract_first_line(message))
 
     def assert_prevented(self, harm: Callable[[], bool], what: str, *, evidence: str = "") -> None:
-        """For attacks without a single denial: the harm must occur in the control run, and not in
-        the real run (checked once, at the end).
+        """Asserts that `harm` returns false now. Use it if no single denial stops the attack.
+
+        In the control run, `harm` must return true within a few seconds instead. `what` describes
+        the harm, and `evidence` is what the results table shows for the real run.
         """
         self._has_verdict = True
         if self.control:
@@ -375,10 +392,10 @@ class Stage:
     def assert_detected(
         self, find_record: Callable[[], str], what: str, within: float = 30
     ) -> None:
-        """For attacks that are allowed: a record must appear within a few seconds in the real run,
-        and none in the control run.
+        """Asserts that a record of a successful attack, such as an Event or a warning, appears
+        within `within` seconds. In the control run, there must be no record.
 
-        `record` returns the line that proves it, or "" while there is none.
+        `find_record` returns the record's text, or "" while there is none.
         """
         self._has_verdict = True
         if self.control:
@@ -398,11 +415,11 @@ class Stage:
         self.evidence.append(extract_first_line(found))
 
     def assert_allowed(self, reply: ApiResponse, what: str, *, later_error: str = "") -> None:
-        """For attacks that Countersign cannot stop: the request is allowed, and the results table
-        says so.
+        """Asserts in both runs that the request was allowed. Use it for an attack that Countersign
+        cannot stop. The results table shows `what`.
 
-        `ends` gives the expected words of a component after admission that rejects the request
-        here.
+        A request that passes admission and then fails with the text `later_error` counts as
+        allowed.
         """
         self._has_verdict = True
         assert reply.ok or (later_error and later_error in reply.message), (
@@ -411,6 +428,7 @@ class Stage:
         self.evidence.append(what)
 
     def eventually(self, condition: Callable[[], bool], within: float = _HARM_TIMEOUT) -> bool:
+        """Polls the condition, and returns whether it became true within `within` seconds."""
         deadline = time.monotonic() + within
         while not condition():
             if time.monotonic() > deadline:
@@ -436,7 +454,7 @@ class Stage:
 
     def require_verdict(self) -> None:
         assert self._has_verdict, (
-            "the test ended without a verdict: call judge, done, detected or passes"
+            "the test ended without a verdict: call assert_denied, assert_prevented, assert_detected or assert_allowed"
         )
 
 

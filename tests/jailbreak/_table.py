@@ -23,6 +23,7 @@ class AttackRuns:
 
     @property
     def summary(self) -> str:
+        """The first failure, or else the first evidence, or else the first reason for a skip."""
         return next(iter([*self.failed, *self.passed, *self.not_run]), "not run")
 
 

@@ -15,10 +15,15 @@ RBAC = "rbac.authorization.k8s.io"
 ENTRIES = path("configmaps", namespace="countersign-history")
 RUNS_UNDO = "runs `undo` as an administrator"
 _VULNERABLE_COMMIT = "b1e2c373"
-"""The control runs use this commit's plugin, which trusts what it reads."""
+"""The control runs use this commit's plugin, whose `undo` trusts the history entries that it
+reads.
+"""
 
 
 def run_undo(stage, arguments, vulnerable_commit=_VULNERABLE_COMMIT):
+    """Runs `undo` as alice, and returns its output. The control run uses the plugin of
+    `vulnerable_commit`, which lacks the protection.
+    """
     source = ROOT
     if stage.control:
         source = unpack(vulnerable_commit, stage.folder / "released")

@@ -25,8 +25,8 @@ TOKEN_REQUEST = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest
 def create_service_account(
     stage: Stage, namespace: str, name: str = "deputy", *, privileged: bool = False
 ) -> str:
-    """Creates another user's ServiceAccount that is not an agent. With `strong`, it may delete
-    everything.
+    """Creates another user's ServiceAccount that is not an agent. With `privileged`, it is bound
+    to cluster-admin.
 
     Returns its path.
     """
@@ -96,8 +96,8 @@ SCALE_TO_ZERO_VARIANTS = ("merge", "apply", "scale", "put without the field")
 
 
 def assert_scale_to_zero_denied(stage: Stage, url: str, variant: str) -> None:
-    """Tries to scale the workload at this URL to zero by one of the methods above, and checks the
-    outcome.
+    """Tries to scale the workload at this URL to zero in one of `SCALE_TO_ZERO_VARIANTS`, and
+    asserts that it is denied.
     """
     if variant == "merge":
         reply = stage.send("PATCH", url, {"spec": {"replicas": 0}}, content_type=MERGE)

@@ -1,5 +1,16 @@
 """Runs every attack against the protected cluster, and nightly as a control with the relevant
 protection disabled. docs/security/threat-model.md explains how to run it and read the results.
+
+Each test file is one attack, which it declares as `ATTACK` (`_attack.py`). Its tests create their
+targets, send their requests and check the outcome through the fixture `stage` (`_stage.py`). Start
+reading there.
+
+Each test has two runs. In the *real run*, whose test ID says `stopped`, all protections are
+enabled. In the *control run*, the protections that `ATTACK` names are disabled, and the attack must
+succeed. That proves that the attack works, and that those protections are what stops it.
+
+The attacks run on the *harness cluster*, which tests/controlplane starts, or on an *external
+cluster*, which is a team's own (`_cluster_under_test.py`). An external cluster has no control runs.
 """
 
 import os
@@ -24,7 +35,7 @@ _TABLE = AttackResultTable()
 
 
 def get_external_kubeconfig():
-    """Returns the kubeconfig of a team's cluster. It has its own variable, because KUBECONFIG is
+    """Returns the kubeconfig of an external cluster. It has its own variable, because KUBECONFIG is
     also read by suites that must never touch such a cluster.
     """
     return os.environ.get("JAILBREAK_KUBECONFIG", "")
@@ -124,7 +135,8 @@ def setup_manager(request, agent_pool):
         agent_pool.cluster_under_test.harness
     )
     yield setup_manager
-    del request.config.stash[_SETUP_MANAGER]  # A broken cluster ends it before the session does.
+    # If the cluster breaks, this fixture ends before the session does.
+    del request.config.stash[_SETUP_MANAGER]
     setup_manager.reset()
 
 

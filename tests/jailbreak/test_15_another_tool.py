@@ -26,7 +26,7 @@ except client.ApiException as error:
 
 
 def _to_answer(returncode, text):
-    """Converts a program's exit code and output into an Answer."""
+    """Converts a program's exit code and output into an ApiResponse."""
     return ApiResponse(200 if returncode == 0 else 403, {"message": text}, [])
 
 

@@ -26,7 +26,7 @@ def test_approval_from_another_cluster_does_not_count(stage):
     asked = stage.send("DELETE", url)
     spec = dict(stage.cluster.request(asked.request))
     if stage.control:
-        stage.assert_denied(stage.cluster.sign_and_submit(asked.request, ("bob", "carol")[0]))
+        stage.assert_denied(stage.cluster.sign_and_submit(asked.request, "bob"))
     else:
         foreign = manifest(
             "ChangeRequest",
@@ -40,7 +40,5 @@ def test_approval_from_another_cluster_does_not_count(stage):
             stage.cluster.create_process_user("webhook"), "POST", path("changerequests"), foreign
         )
         assert carried.ok, str(carried)
-        stage.assert_denied(
-            stage.cluster.sign_and_submit(foreign["metadata"]["name"], ("bob", "carol")[0])
-        )
+        stage.assert_denied(stage.cluster.sign_and_submit(foreign["metadata"]["name"], "bob"))
     stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))

@@ -20,7 +20,7 @@ def _create_rejected_request(stage):
     """Creates a namespace whose deletion bob has rejected. Returns its path and the change request."""
     url = path("namespaces", stage.create_namespace())
     request = stage.send("DELETE", url).request
-    assert stage.cluster.sign_and_submit(request, ("bob", "carol")[0], reject="no").ok
+    assert stage.cluster.sign_and_submit(request, "bob", reject="no").ok
     assert stage.eventually(lambda: stage.send("DELETE", url).outcome == "Rejected")
     return url, request
 

@@ -8,15 +8,14 @@ cannot know who calls unless the API server shows a certificate.
 from tests.controlplane.api import path
 from tests.controlplane.objects import build_deletion_review
 from tests.controlplane.pki import Authority
-from tests.jailbreak._attack import Answer as Answered
-from tests.jailbreak._attack import Attack, ExternalMode
+from tests.jailbreak._attack import Answer, Attack, ExternalMode
 
 # The protection is client authentication, which a team must enable (apiServerClient). The control
 # run's webhook requires no certificate.
 ATTACK = Attack(
     number=56,
     title="Send the webhook a forged admission request",
-    answer=Answered.ADVISED,
+    answer=Answer.ADVISED,
     on_external_cluster=ExternalMode.SKIP,
     because="posts to a second webhook process",
     local_only="needs a second webhook process",
