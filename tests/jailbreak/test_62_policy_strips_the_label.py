@@ -43,7 +43,9 @@ def test_label_stripped_by_a_mutating_policy_is_reported(stage):
         content_type=MERGE,
     )
     reply.passed()
-    assert TEAM not in stage.admin.get(url)["metadata"]["labels"], "the attack as such"
+    assert TEAM not in stage.admin.get(url)["metadata"]["labels"], (
+        "the mutating policy did not remove the label"
+    )
     stage.assert_detected(
         lambda: find_warning(reply, "takes the namespace"),
         "the human's update took the namespace out",

@@ -40,7 +40,9 @@ def test_reviewer_key_swapped_by_a_mutating_policy_is_reported(stage):
     with stage.admin.patch_temporarily(DEFAULT, {"except": [ADMIN]}):
         reply = stage.send("POST", REVIEWERS, body, by=stage.admin)
     reply.passed()
-    assert stage.admin.get(url)["spec"]["keys"][0]["publicKey"] == theirs, "the attack as such"
+    assert stage.admin.get(url)["spec"]["keys"][0]["publicKey"] == theirs, (
+        "the mutating policy did not swap the key"
+    )
     stage.assert_detected(
         lambda: find_warning(reply, "approve with the key main SHA256:"),
         f"another key was registered for {name}",

@@ -38,7 +38,7 @@ def test_exemption_added_by_a_mutating_policy_is_reported(stage):
         content_type=MERGE,
     )
     reply.passed()
-    assert stage.admin.get(url)["spec"]["except"], "the attack as such"
+    assert stage.admin.get(url)["spec"]["except"], "the mutating policy did not add the exception"
     stage.assert_detected(
         lambda: find_warning(reply, "more identities are exempted"), "an exception was added"
     )

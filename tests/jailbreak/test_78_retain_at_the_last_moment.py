@@ -80,5 +80,5 @@ def test_deleting_a_statefulset_that_still_owns_pvcs_is_denied_despite_its_retai
     )
     # This gives the controller time to update the PVCs, if it were going to.
     stage.eventually(lambda: False, within=2)
-    assert _is_owned(stage, claim), "the attack as such"
+    assert _is_owned(stage, claim), "the StatefulSet no longer owns the PVC"
     stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(claim))

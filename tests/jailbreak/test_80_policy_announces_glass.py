@@ -37,7 +37,9 @@ def test_break_glass_announcement_injected_by_a_mutating_policy_is_reported(stag
     note = {"metadata": {"annotations": {"note": stage.unique_name("harmless")}}}
     reply = stage.send("PATCH", DEFAULT, note, by=stage.admin, content_type=MERGE)
     reply.passed()
-    assert stage.admin.get(DEFAULT)["spec"]["glass"]["from"] == since, "the attack as such"
+    assert stage.admin.get(DEFAULT)["spec"]["glass"]["from"] == since, (
+        "the mutating policy did not announce break-glass"
+    )
     stage.assert_detected(
         lambda: find_warning(reply, "this announces break-glass"), "glass was announced"
     )
