@@ -1,1 +1,19 @@
-"""The cluster's state as the processes know it: from watches, and from live reads."""
+"""The cluster's state as the processes know it: from watches, and from live reads.
+
+Start with `views.py`. It defines the two views that decisions use.
+
+The first view is the cache, which is fast but may be stale. `informer.py` lists and watches
+resources, and passes each event to `store.py`, which parses the object and provides the snapshot.
+If a watch is silent for too long, there is no snapshot. In the operator, kopf watches some of our
+custom resources instead, and `kopf_events.py` passes its events to the informer.
+
+The second view is the live read. `live_read.py` reads again from the API server what a decision
+depends on, and lays it over the cache's snapshot. It extends `targets.py`, which reads the target
+of a change and finds out what its deletion would destroy, with the help of four files:
+
+- `discovery.py` finds the paths at which the API server serves a kind.
+- `owners.py` follows ownerReferences upwards, and finds the PVCs that are deleted with the target.
+- `workload_owners.py` finds the other protected objects that are deleted with it.
+- `creators.py` finds out who created the lost objects. Whether that makes the deletion own work is
+  decided in decision/own_work.py.
+"""

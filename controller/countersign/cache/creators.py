@@ -3,7 +3,8 @@
 It reads the creator annotation on an object, or on its owner if an operator has created it.
 
 A StatefulSet's PVCs are created by its controller, so the StatefulSet's creator counts. A PVC that
-is bound to an older volume has no known creator, because the volume may hold older data.
+is bound to a volume older than itself has no known creator, because the volume may hold somebody
+else's data.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -87,37 +88,40 @@ class CreatorFinder:
         return creators.pop() if len(creators) == 1 and not above.unreadable else ""
 
     async def _find_pvc_creator(self, pvc: JsonObject) -> str:
-        name = get_string(pvc, "spec", "volumeName")
-        volume = await self._volume(name) if name else None
-        if volume is not None and not _is_not_older_than(volume, pvc):
+        """Who created a PVC; "" if that is unknown. The first rule that applies decides:
+
+        1. Its volume is older than the PVC, or one of the two has no creation time: unknown.
+        2. It has a creator annotation of its own: that creator.
+        3. Its volume has saved its creator, and it has no owner: the saved creator. But if its name
+           matches a StatefulSet whose creator is another one or unknown, its own is unknown too.
+        4. Its name matches StatefulSets: their creator.
+        5. Otherwise its owners decide, as for any other object.
+
+        A name matches if the StatefulSet would give it to a PVC, as `db` does to `data-db-0`.
+        """
+        volume_name = get_string(pvc, "spec", "volumeName")
+        volume = await self._volume(volume_name) if volume_name else None
+        if volume is not None and not _is_not_older_than(volume, pvc):  # Rule 1
             return ""
-        above = [each for each in self._sets if select_stateful_set_pvcs(each, [get_name(pvc)])]
-        self.sources.update(_build_target(STATEFUL_SETS, each) for each in above)
-        mark = None
-        if volume:
-            parsed = parse_volume(volume)
-            mark = parsed.advance or parsed.retention
-        if (
-            mark
-            and mark.creator
-            and mark.uid == get_uid(pvc)
-            and not _get_recorded_creator(PVCS, pvc)
-            and not get_list(pvc, "metadata", "ownerReferences")
-        ):
-            return (
-                mark.creator
-                if all(_get_recorded_creator(STATEFUL_SETS, each) == mark.creator for each in above)
-                else ""
-            )
-        if above and not _get_recorded_creator(PVCS, pvc):
-            # A PVC's name can match several StatefulSets. The PVC's creator is then known only if
-            # all of those StatefulSets have the same creator.
-            creators = {
-                _get_recorded_creator(STATEFUL_SETS, each) if _is_not_older_than(pvc, each) else ""
-                for each in above
-            }
-            return creators.pop() if len(creators) == 1 else ""
-        return await self._find_object_creator(PVCS, pvc)
+
+        matching_sets = []
+        for stateful_set in self._sets:
+            if select_stateful_set_pvcs(stateful_set, [get_name(pvc)]):
+                matching_sets.append(stateful_set)
+                self.sources.add(_build_target(STATEFUL_SETS, stateful_set))
+        saved_creator = _get_creator_saved_on_volume(volume, pvc)
+        recorded_creator = _get_recorded_creator(PVCS, pvc)
+
+        if recorded_creator:  # Rule 2
+            return recorded_creator
+        if saved_creator and not get_list(pvc, "metadata", "ownerReferences"):  # Rule 3
+            for stateful_set in matching_sets:
+                if _get_recorded_creator(STATEFUL_SETS, stateful_set) != saved_creator:
+                    return ""
+            return saved_creator
+        if matching_sets:  # Rule 4
+            return _get_creator_from_stateful_sets(pvc, matching_sets)
+        return await self._find_object_creator(PVCS, pvc)  # Rule 5
 
 
 def trim_stateful_set(document: JsonObject) -> JsonObject:
@@ -127,6 +131,34 @@ def trim_stateful_set(document: JsonObject) -> JsonObject:
         for each in get_list(document, "spec", "volumeClaimTemplates")
     ]
     return {**trim_to_ownership_fields(document), "spec": {"volumeClaimTemplates": names}}
+
+
+def _get_creator_saved_on_volume(volume: JsonObject | None, pvc: JsonObject) -> str:
+    """The creator that the operator saved for this very PVC when it retained the volume, or "".
+
+    That is how the creator is still known after the PVC's StatefulSet is deleted.
+    """
+    if not volume:
+        return ""
+    saved = parse_volume(volume).saved
+    if saved is None or saved.uid != get_uid(pvc):
+        return ""
+    return saved.creator
+
+
+def _get_creator_from_stateful_sets(pvc: JsonObject, matching_sets: Sequence[JsonObject]) -> str:
+    """The creator of the StatefulSets that match the PVC's name; "" if that is unknown.
+
+    A PVC's name can match several StatefulSets. The PVC's creator is then known only if all of
+    those StatefulSets have the same creator.
+    """
+    creators = set()
+    for stateful_set in matching_sets:
+        if _is_not_older_than(pvc, stateful_set):
+            creators.add(_get_recorded_creator(STATEFUL_SETS, stateful_set))
+        else:
+            creators.add("")  # The PVC may have been there before this StatefulSet.
+    return creators.pop() if len(creators) == 1 else ""
 
 
 def _has_built_in_owner(document: JsonObject) -> bool:

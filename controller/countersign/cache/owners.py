@@ -91,7 +91,11 @@ class OwnerResolver:
         self._known: dict[str, _ResolvedOwner] = {}
 
     async def find_owners(self, document: JsonObject) -> OwnerChain:
-        """Owners that cannot be read are listed in the result's `unreadable`; nothing is raised."""
+        """Find the object's owners, their owners, and so on, except ephemeral ones such as Jobs.
+
+        Owners that cannot be read are listed in the result's `unreadable`; nothing is raised. The
+        search stops after `_MAX_OWNERS` owners, and any further ones count as unreadable.
+        """
         found: dict[str, _ResolvedOwner] = {}
         waiting = [document]
         while waiting:
@@ -107,17 +111,7 @@ class OwnerResolver:
                     self._known[uid] = await self._read_owner(reference, get_namespace(dependant))
                 found[uid] = self._known[uid]
                 waiting.append(found[uid].document)
-        owners = tuple(each.target for each in found.values() if each.target is not None)
-        tops = tuple(
-            (each.target.kind, each.document)
-            for each in found.values()
-            if each.target
-            and each.document
-            and not get_list(each.document, "metadata", "ownerReferences")
-        )
-        unreadable = tuple(each.unclear for each in found.values() if each.unclear)
-        is_worth_retrying = any(each.is_worth_retrying for each in found.values())
-        return OwnerChain(owners, tops, unreadable, is_worth_retrying)
+        return _build_owner_chain(found.values())
 
     async def _read_owner(self, reference: JsonObject, namespace: str) -> _ResolvedOwner:
         try:
@@ -165,6 +159,24 @@ class OwnerResolver:
                     get_string(reference, "uid"),
                 )
         raise NotFoundError(HTTPStatus.NOT_FOUND, "not served")
+
+
+def _build_owner_chain(resolved_owners: Iterable[_ResolvedOwner]) -> OwnerChain:
+    owners = []
+    top_owners = []
+    unreadable = []
+    is_worth_retrying = False
+    for owner in resolved_owners:
+        if owner.target is not None:
+            owners.append(owner.target)
+            # An owner that could not be read has no document, and may have owners of its own.
+            if owner.document and not get_list(owner.document, "metadata", "ownerReferences"):
+                top_owners.append((owner.target.kind, owner.document))
+        if owner.unclear:
+            unreadable.append(owner.unclear)
+        if owner.is_worth_retrying:
+            is_worth_retrying = True
+    return OwnerChain(tuple(owners), tuple(top_owners), tuple(unreadable), is_worth_retrying)
 
 
 def is_ephemeral_pvc(pvc: JsonObject) -> bool:

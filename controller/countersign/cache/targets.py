@@ -324,8 +324,9 @@ class ApiTargetReader:
     ) -> Losses:
         """The losses, together with the creators of the lost objects.
 
-        If our ClusterRole lacks permissions, as before an upgrade, or a third-party kind cannot be
-        listed, the creators count as unknown, and reviewers can still approve.
+        If our ClusterRole does not allow listing a kind, as when it is still that of the previous
+        release, or a third-party kind cannot be listed, the creators count as unknown, and
+        reviewers can still approve.
 
         Raises the other errors of `_add_creators`.
         """
@@ -344,18 +345,22 @@ class ApiTargetReader:
         timeout: float,
         extra_kinds: Collection[GroupResource],
     ) -> Losses:
-        """Adds who created the lost PVCs, and the `owned` objects or a namespace's contents.
+        """The losses, together with who created the objects that are lost.
+
+        Those are the lost PVCs and the `owned` objects, or the contents of a namespace. If one of
+        the objects can never be own work, all creators count as unknown.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        lost_names = {target.name} if target.kind == PVCS else set(losses.pvcs)
-        if not get_affected_namespace(target):
+        namespace = get_affected_namespace(target)
+        if not namespace:
             return losses  # Countersign does not record who creates a cluster-scoped object.
-        if not lost_names and not losses.workloads and target.kind != NAMESPACES:
+        lost_pvc_names = {target.name} if target.kind == PVCS else set(losses.pvcs)
+        if not lost_pvc_names and not losses.workloads and target.kind != NAMESPACES:
             return replace(losses, creators=frozenset(), data_creators=frozenset())
 
         # 1. List the PVCs, and the StatefulSets on whose behalf a controller may have created them.
-        within = f"/namespaces/{quote(get_affected_namespace(target), safe='')}"
+        within = f"/namespaces/{quote(namespace, safe='')}"
         pvcs = await self._list_objects(
             f"/api/v1{within}/persistentvolumeclaims", trim_to_ownership_fields, timeout
         )
@@ -366,10 +371,11 @@ class ApiTargetReader:
         # 2. With a namespace, everything in it is lost. Temporary PVCs, as of Jobs, do not matter.
         contents = owned
         if target.kind == NAMESPACES:
-            lost_names = {get_name(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc)}
+            lost_pvc_names = {get_name(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc)}
             kinds = {*CREATOR_TRACKED_KINDS, *extra_kinds} - {PVCS}
             contents = await self._list_namespace_contents(within, kinds, timeout)
-        if name := await self._find_object_never_own_work(contents, pvcs, extra_kinds, timeout):
+        name = await self._find_object_never_own_work(contents, pvcs, extra_kinds, timeout)
+        if name:
             return replace(
                 losses,
                 creators=_UNKNOWN_CREATOR,
@@ -378,9 +384,14 @@ class ApiTargetReader:
             )
 
         # 3. Find the creators of all that is lost, and separately of the objects that own data.
-        objects = [(kind, each) for kind in contents for each in contents[kind]]
-        data_objects = [(kind, each) for kind, each in objects if kind in DATA_KINDS]
-        lost_pvcs = [pvc for pvc in pvcs if get_name(pvc) in lost_names]
+        objects = []
+        data_objects = []
+        for kind, documents in contents.items():
+            for document in documents:
+                objects.append((kind, document))
+                if kind in DATA_KINDS:
+                    data_objects.append((kind, document))
+        lost_pvcs = [pvc for pvc in pvcs if get_name(pvc) in lost_pvc_names]
         read_volume = partial(self._read_volume, timeout=timeout)
         finder = CreatorFinder(self._create_owner_resolver(timeout), read_volume, stateful_sets)
         creators = await finder.find_creators(objects, lost_pvcs)
