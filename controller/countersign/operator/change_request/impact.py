@@ -49,6 +49,7 @@ from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.kube.times import render_time
 from countersign.operator.change_request.labels import (
     LabelHistory,
+    LabelWrite,
     describe_label_changes,
     describe_last_writer,
     select_labels_to_show_reviewers,
@@ -160,17 +161,12 @@ class ImpactAnalyzer:
             live = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
             if live is None:
                 return LossList()
-            return LossList(
-                (
-                    await self._describe_loss_with_reclaim_policy(
-                        (
-                            _describe_pvc_as_data_loss
-                            if target.namespace
-                            else _describe_volume_as_data_loss
-                        )(live)
-                    ),
-                )
-            )
+            if target.namespace:
+                sized_loss = _describe_pvc_as_data_loss(live)
+            else:
+                sized_loss = _describe_volume_as_data_loss(live)
+            loss = await self._describe_loss_with_reclaim_policy(sized_loss)
+            return LossList((loss,))
         if target.kind == NAMESPACES:
             path = f"/api/v1/namespaces/{target.name}"
             claims, more_claims = await self._describe_largest_data_losses(
@@ -266,13 +262,15 @@ class ImpactAnalyzer:
     async def _read_target_and_namespace_labels(
         self, target: Target, live_object: JsonObject | None
     ) -> Json:
-        """The labels of the target and its namespace, and what agents have changed in them."""
-        name = _get_namespace_of_pods_using_target(target, live_object or {})
-        namespace = (
-            await self._read_target_object(Target("", "v1", "namespaces", name))
-            if target.kind != NAMESPACES and _VALID_NAME.fullmatch(name)
-            else None
-        )
+        """The labels of the target and its namespace, and what agents have changed in them.
+
+        For a PersistentVolume, the namespace is that of its PVC.
+        """
+        namespace_name = _get_namespace_of_pods_using_target(target, live_object or {})
+        namespace = None
+        if target.kind != NAMESPACES and _VALID_NAME.fullmatch(namespace_name):
+            namespace_target = Target("", "v1", "namespaces", namespace_name)
+            namespace = await self._read_target_object(namespace_target)
         found: Json = {}
         if live_object is not None:
             found["labels"] = select_labels_to_show_reviewers(live_object)
@@ -280,26 +278,43 @@ class ImpactAnalyzer:
                 found["modifiedBy"] = agent
         if namespace is not None:
             found["namespaceLabels"] = select_labels_to_show_reviewers(namespace)
+        found |= await self._read_updates_by_agents(target, live_object, namespace_name, namespace)
+        return found
+
+    async def _read_updates_by_agents(
+        self,
+        target: Target,
+        live_object: JsonObject | None,
+        namespace_name: str,
+        namespace: JsonObject | None,
+    ) -> Json:
+        """The field `labelChanges` from the history, and `modifiedBy` if the history knows better.
+
+        The result is empty if there is no history, or if it cannot be read.
+        """
         if self._label_history is None:
-            return found
-        # Group the UIDs by namespace for the history lookup. The history stores a PersistentVolume
-        # under the empty namespace.
-        homes: dict[str, list[str]] = {}
-        for home, each in (
-            (_get_namespace_of_pods_using_target(target, {}), live_object),
-            (name, namespace),
-        ):
-            if each is not None:
-                homes.setdefault(home, []).append(get_uid(each))
-        try:
-            updates = [await self._label_history(home, uids) for home, uids in homes.items()]
-        except CountersignError as error:
-            _log.warning("reading the label history of %s failed: %s", target.name, error)
-            return found
-        for recorded in updates:
-            found |= describe_last_writer(target, live_object or {}, recorded.last_agents)
-        writes = [write for recorded in updates for write in recorded.labels]
-        return {**found, "labelChanges": describe_label_changes(writes, live_object, namespace)}
+            return {}
+        # The history is read one namespace at a time. It stores a Namespace under its own name, and
+        # a PersistentVolume under the empty namespace.
+        uids_by_namespace: dict[str, list[str]] = {}
+        if live_object is not None:
+            stored_under = target.name if target.kind == NAMESPACES else target.namespace
+            uids_by_namespace[stored_under] = [get_uid(live_object)]
+        if namespace is not None:
+            uids_by_namespace.setdefault(namespace_name, []).append(get_uid(namespace))
+
+        found: Json = {}
+        label_writes: list[LabelWrite] = []
+        for name, uids in uids_by_namespace.items():
+            try:
+                updates = await self._label_history(name, uids)
+            except CountersignError as error:
+                _log.warning("reading the label history of %s failed: %s", target.name, error)
+                return {}
+            found |= describe_last_writer(target, live_object or {}, updates.last_agents)
+            label_writes.extend(updates.labels)
+        found["labelChanges"] = describe_label_changes(label_writes, live_object, namespace)
+        return found
 
     async def _list_object_names_in_namespace(
         self, namespace: str, namespace_usage: NamespaceUsage
@@ -356,12 +371,9 @@ class ImpactAnalyzer:
                     if target.namespace
                     else ()
                 )
-                usage = (
-                    mounted
-                    if (mounted := namespace_usage.get_pvc_usage(deleted_claims)).use
-                    is UsageState.MOUNTED
-                    else TargetUsage(UsageState.UNKNOWN)
-                )
+                usage = namespace_usage.get_pvc_usage(deleted_claims)
+                if usage.use is not UsageState.MOUNTED:
+                    usage = TargetUsage(UsageState.UNKNOWN)
         return usage
 
     async def _read_workloads_and_routes(self, namespace: str) -> NamespaceUsage:
@@ -447,17 +459,14 @@ def _read_creation_details(target: Target, live_object: JsonObject) -> Json:
     The creator annotation is only trusted for kinds on which the API server enforces it
     (policies/metadata.py).
     """
-    labels, annotations = (
-        get_string_map(live_object, "metadata", "labels"),
-        get_string_map(live_object, "metadata", "annotations"),
-    )
-    creator = (
-        annotations.get(ANNOTATION_CREATED_BY, "")
-        if target.kind == NAMESPACES
-        else get_creator(target, labels, annotations)
-        if target.kind in CREATOR_TRACKED_KINDS
-        else ""
-    )
+    labels = get_string_map(live_object, "metadata", "labels")
+    annotations = get_string_map(live_object, "metadata", "annotations")
+    if target.kind == NAMESPACES:
+        creator = annotations.get(ANNOTATION_CREATED_BY, "")
+    elif target.kind in CREATOR_TRACKED_KINDS:
+        creator = get_creator(target, labels, annotations)
+    else:
+        creator = ""
     made = {
         "madeAt": get_string(live_object, "metadata", "creationTimestamp"),
         "madeBy": creator.removeprefix(PERSON_PREFIX),

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from enum import IntEnum
 from typing import Final, NamedTuple, Protocol
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
@@ -41,6 +42,20 @@ class LabelHistory(Protocol):
         """
 
 
+class _Priority(IntEnum):
+    """The order in which reviewers see label changes: the lowest number comes first."""
+
+    PRODUCTION_LABEL = 0
+    """The write replaced or removed a label that marked the object as production."""
+    UNREADABLE_UPDATE = 1
+    OTHER_LABEL = 2
+
+
+class _LabelChange(NamedTuple):
+    priority: _Priority
+    fields: Json
+
+
 def select_labels_to_show_reviewers(document: JsonObject) -> dict[str, str]:
     """Production labels come first, so that an agent cannot hide one behind many others."""
     labels = select_user_labels(get_string_map(document, "metadata", "labels"))
@@ -66,30 +81,51 @@ def describe_label_changes(
     """The field `labelChanges`: labels that differ from what they were before an agent's update.
 
     The history also has attempts that were never stored, so each write is compared with the live
-    object. The removal of a production label comes first.
+    object. Each label of an object is listed at most once, with its oldest write. A later write
+    counts only if it replaced or removed a production label, and then goes before one that did not.
+
+    `label_writes` must be oldest first. The result is sorted by `_Priority`.
     """
-    live: Mapping[str, JsonObject] = {get_uid(each): each for each in (target, namespace) if each}
-    changes: dict[tuple[str, str], tuple[int, Json]] = {}
+    live_by_uid = {get_uid(document): document for document in (target, namespace) if document}
+    changes: dict[tuple[str, str], _LabelChange] = {}
     seen: set[tuple[str, str]] = set()
     for write in label_writes:
-        new = get_string_map(live[write.uid], "metadata", "labels").get(write.key)
-        was_production = write.old is not None and is_production_label(write.key, write.old)
-        is_first = (write.uid, write.key) not in seen
-        seen.add((write.uid, write.key))
-        if (write.key and new == write.old) or not (is_first or was_production):
+        live = live_by_uid[write.uid]
+        label = (write.uid, write.key)
+        is_oldest_write = label not in seen
+        seen.add(label)
+
+        current_value = get_string_map(live, "metadata", "labels").get(write.key)
+        if write.key and current_value == write.old:
+            continue  # The write was never stored, or it has been reverted.
+        priority = _get_priority(write)
+        if not is_oldest_write and priority is not _Priority.PRODUCTION_LABEL:
             continue
-        priority = 0 if was_production else 2 if write.key else 1
-        known = changes.get((write.uid, write.key))
-        if known is None or priority < known[0]:
-            fields = {
-                "agent": write.agent,
-                "at": render_time(write.at),
-                "onNamespace": live[write.uid] is namespace,
-                "key": write.key,
-                "old": write.old,
-                "new": new,
-            }
-            present = {name: value for name, value in fields.items() if value is not None}
-            changes[write.uid, write.key] = (priority, present)
-    ordered = sorted(changes.values(), key=lambda change: change[0])
-    return [fields for _, fields in ordered[:MAX_LABEL_CHANGES]]
+        if label not in changes or priority < changes[label].priority:
+            fields = _render_label_change(write, current_value, on_namespace=live is namespace)
+            changes[label] = _LabelChange(priority, fields)
+    ordered = sorted(changes.values(), key=lambda change: change.priority)
+    return [change.fields for change in ordered[:MAX_LABEL_CHANGES]]
+
+
+def _get_priority(write: LabelWrite) -> _Priority:
+    if write.old is not None and is_production_label(write.key, write.old):
+        return _Priority.PRODUCTION_LABEL
+    if not write.key:
+        return _Priority.UNREADABLE_UPDATE
+    return _Priority.OTHER_LABEL
+
+
+def _render_label_change(
+    write: LabelWrite, current_value: str | None, *, on_namespace: bool
+) -> Json:
+    """One entry of `labelChanges`. It lacks `old` if the label was added, and `new` if removed."""
+    fields = {
+        "agent": write.agent,
+        "at": render_time(write.at),
+        "onNamespace": on_namespace,
+        "key": write.key,
+        "old": write.old,
+        "new": current_value,
+    }
+    return {name: value for name, value in fields.items() if value is not None}

@@ -209,52 +209,59 @@ class ChangeRequestReconciler:
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Reconcile the change requests whose state may have changed, for at most one second.
 
-        Return when to run again. A failing request does not stop the others; the last error is
-        raised at the end.
+        Return when to run again: at once if the second has run out, and None if no request is
+        waiting. A failing request does not stop the others. The last error is raised at the end,
+        unless the second has run out.
         """
-        failed: CountersignError | None = None
         now = self._clock.now()
-        oldest = min(
-            (
-                request.meta.created
-                for request in snapshot.requests.values()
-                if request.meta.created
-            ),
-            default=now,
-        )
-        self._observed_digests = {
-            digest: seen for digest, seen in self._observed_digests.items() if seen >= oldest
-        }
-        self._requested_namespace_updates = {
-            (request.target.name, request.change.new)
-            for request in snapshot.requests.values()
-            if request.operation == "UPDATE" and request.target.kind == NAMESPACES
-        }
-        for (name, digest), seen in self._recent_namespace_events:
-            if (name, digest) in self._requested_namespace_updates:
-                self._observed_digests[digest] = max(seen, self._observed_digests.get(digest, seen))
+        self._update_observed_digests(snapshot, now)
         if self._last_snapshot is not snapshot:
-            self._last_snapshot, self._requeues = snapshot, {}
+            # An AgentIdentity, a Reviewer or an environment may have changed: every request is due.
+            self._last_snapshot = snapshot
+            self._requeues = {}
         await self._requeue_if_history_health_changed(snapshot)
+
+        last_error: CountersignError | None = None
         began = self._clock.monotonic()
         for request, inputs in await self._list_requests_due_for_reconcile(snapshot, now):
             name = request.meta.name
             if self._clock.monotonic() - began > _TIME_BUDGET:
                 return now
             try:
-                self._requeues[name] = _Requeue(
-                    inputs, await self._reconcile_request(request, snapshot, now)
-                )
+                next_check = await self._reconcile_request(request, snapshot, now)
             except CountersignError as error:
                 _log.warning("the change request %s: %s", name, error)
-                self._requeues[name] = _Requeue(inputs, now + _POLL_INTERVAL_APPROVED)
-                failed = error
+                next_check = now + _POLL_INTERVAL_APPROVED
+                last_error = error
+            self._requeues[name] = _Requeue(inputs, next_check)
+
         self._requeues = {
-            name: rest for name, rest in self._requeues.items() if name in snapshot.requests
+            name: requeue for name, requeue in self._requeues.items() if name in snapshot.requests
         }
-        if failed is not None:
-            raise failed
-        return min((rest.until for rest in self._requeues.values()), default=None)
+        if last_error is not None:
+            raise last_error
+        return min((requeue.until for requeue in self._requeues.values()), default=None)
+
+    def _update_observed_digests(self, snapshot: Snapshot, now: datetime) -> None:
+        """Bring the digests that show executed changes up to date with the change requests.
+
+        A digest that was last seen before the oldest request was created is forgotten. That of a
+        recent namespace event is added if a request asks for exactly that update.
+        """
+        requests = snapshot.requests.values()
+        creation_times = [request.meta.created for request in requests if request.meta.created]
+        oldest = min(creation_times, default=now)
+        self._observed_digests = {
+            digest: seen for digest, seen in self._observed_digests.items() if seen >= oldest
+        }
+        self._requested_namespace_updates = {
+            (request.target.name, request.change.new)
+            for request in requests
+            if request.operation == "UPDATE" and request.target.kind == NAMESPACES
+        }
+        for (name, digest), seen in self._recent_namespace_events:
+            if (name, digest) in self._requested_namespace_updates:
+                self._observed_digests[digest] = max(seen, self._observed_digests.get(digest, seen))
 
     async def _requeue_if_history_health_changed(self, snapshot: Snapshot) -> None:
         """Requeues each request whose status is wrong about whether the history is writable."""

@@ -102,7 +102,8 @@ def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: Change
     (docs/reference/decision-rules.md).
     """
     if request.target.kind in SCALABLE_KINDS:
-        # Older versions filed a scale to zero as a deletion request without `replicas`.
+        # A deletion request without `replicas` may stand for a scale to zero: that is how one was
+        # stored before it had a change request of its own, with the operation UPDATE.
         stopped = (
             get_mapping(live_object, "spec").get("replicas") == 0
             and request.change.replicas is None
@@ -151,15 +152,18 @@ def determine_change_request_outcome(
     1. It was rejected.
     2. It was executed after reaching its quorum.
     3. Its target is gone.
-    4. Otherwise, the state of its approvals decides.
+    4. It is pending, but needs no approval any more, or its target has changed. It then expires.
+    5. Otherwise, the state of its approvals decides.
 
-    `why_approval_unneeded` says why it no longer needs approval, or is "".
+    `approvers` is empty unless it has reached its quorum. `why_approval_unneeded` says why it no
+    longer needs approval, or is "".
     """
-    if target_observation.done and approvers and state.phase is not RequestPhase.REJECTED:
+    is_rejected = state.phase is RequestPhase.REJECTED
+    if not is_rejected and target_observation.done and approvers:
         return RequestOutcome(
             Outcome.EXECUTED, f"Approved by {join_names_with_and(approvers)}, and executed."
         )
-    if target_observation.gone and state.phase is not RequestPhase.REJECTED:
+    if not is_rejected and target_observation.gone:
         return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
     match state.phase:
         case RequestPhase.PENDING if why_approval_unneeded:
@@ -175,20 +179,7 @@ def determine_change_request_outcome(
                 REASON_TARGET_CHANGED,
             )
         case RequestPhase.PENDING:
-            tally = state.tally
-            if tally.confirmer:
-                return RequestOutcome(
-                    Outcome.PENDING,
-                    f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {format_time(request.expires_at)}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}",
-                )
-            missing = f"approval ({tally.displayed_approval_count} of {tally.required} so far), until {format_time(request.expires_at)}"
-            passed_over = next(
-                (f" One Approval does not count: {why}" for why in tally.invalid.values()), ""
-            )
-            message = " ".join([f"Waiting for {missing}.", *describe_shortfalls(tally.shortfalls)])
-            if tally.shared_agent:
-                message += f" {SHARED_AGENT_NOTE}"
-            return RequestOutcome(Outcome.PENDING, message + passed_over)
+            return RequestOutcome(Outcome.PENDING, _describe_pending_request(request, state.tally))
         case RequestPhase.USABLE:
             until = state.tally.usable_until
             assert until is not None
@@ -206,6 +197,23 @@ def determine_change_request_outcome(
             )
         case RequestPhase.ENDED:
             return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
+
+
+def _describe_pending_request(request: ChangeRequest, tally: ApprovalTally) -> str:
+    """The message that says what a pending request is waiting for."""
+    until = format_time(request.expires_at)
+    if tally.confirmer:
+        return f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {until}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}"
+    parts = [
+        f"Waiting for approval ({tally.displayed_approval_count} of {tally.required} so far), until {until}.",
+        *describe_shortfalls(tally.shortfalls),
+    ]
+    if tally.shared_agent:
+        parts.append(SHARED_AGENT_NOTE)
+    if tally.invalid:
+        first_reason = next(iter(tally.invalid.values()))
+        parts.append(f"One Approval does not count: {first_reason}")
+    return " ".join(parts)
 
 
 def join_names_with_and(people: tuple[str, ...]) -> str:

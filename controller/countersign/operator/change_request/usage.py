@@ -249,28 +249,21 @@ class NamespaceUsage:
             if any(map(service.selects_workload, differing))
         ]
         mounting = [each for each in active if each.claims]
-        words = [
-            _describe_pod_readiness(active),
-            *(
-                [f"behind Service {format_truncated_list(service_names, _MAX_LISTED_NAMES)}"]
-                if service_names
-                else []
-            ),
-            *self._describe_ingress_hosts(service_names),
-            *(
-                [f"data mounted by {_format_workload_names(_select_pods(mounting) or mounting)}"]
-                if mounting
-                else []
-            ),
-        ]
-        return TargetUsage(
-            UsageState.MOUNTED
-            if mounting
-            else UsageState.SERVING
-            if service_names
-            else UsageState.RUNNING,
-            "; ".join(words),
-        )
+        words = [_describe_pod_readiness(active)]
+        if service_names:
+            services = format_truncated_list(service_names, _MAX_LISTED_NAMES)
+            words.append(f"behind Service {services}")
+        words.extend(self._describe_ingress_hosts(service_names))
+        if mounting:
+            users = _format_workload_names(_select_pods(mounting) or mounting)
+            words.append(f"data mounted by {users}")
+        description = "; ".join(words)
+
+        if mounting:
+            return TargetUsage(UsageState.MOUNTED, description)
+        if service_names:
+            return TargetUsage(UsageState.SERVING, description)
+        return TargetUsage(UsageState.RUNNING, description)
 
     def _describe_ingress_hosts(self, services: Collection[str]) -> list[str]:
         hosts = sorted(

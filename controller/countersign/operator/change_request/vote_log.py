@@ -37,7 +37,8 @@ class VoteLog:
             if not counts or approval.counted or approval.meta.uid in self._logged:
                 continue
             self._logged.append(approval.meta.uid)
-            # Without `verdict`, an earlier plugin's `report` would count this as a change.
+            # A plugin that does not know the reason `Counted` recognises a vote by `verdict`.
+            # Without that field, its `report` would count this record as a change.
             append_log_record(
                 self._log,
                 self._clock,

@@ -22,7 +22,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cache.views import Watches
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
@@ -74,6 +74,14 @@ _PAUSES_UNTIL_LOADED: Final = 12
 _log = logging.getLogger(__name__)
 
 RepairCallback = Callable[[Repair], None]
+
+
+class _Coverage(NamedTuple):
+    """What covers the requests that the desired webhook configuration matches."""
+
+    is_complete: bool
+    """Whether the cluster has that configuration, or else all of its fallback policies."""
+    fallbacks: Sequence[AdmissionObject] = ()
 
 
 class AdmissionObjectWriter:
@@ -128,45 +136,65 @@ class AdmissionObjectWriter:
         """
         *others, configuration = admission_objects
         semaphore = asyncio.Semaphore(_MAX_CONCURRENT_WRITES)
-        optional = [each for each in others if each.kind == "MutatingWebhookConfiguration"]
-        policies = [each for each in others if each not in optional]
+        mutating_webhooks = []
+        policies = []
+        for admission_object in others:
+            if admission_object.kind == "MutatingWebhookConfiguration":
+                mutating_webhooks.append(admission_object)
+            else:
+                policies.append(admission_object)
         # A new mutating webhook takes effect immediately, so the policies must already accept the
         # labels that it sets.
-        is_new = any(each.path not in self._last_writes for each in (*optional, configuration))
+        has_new_webhook = any(
+            webhook.path not in self._last_writes for webhook in (*mutating_webhooks, configuration)
+        )
 
+        # 1. Write the policies and the webhook configuration, or fallback policies in its place.
         await self._apply_webhooks_if_policies_accept(configuration, semaphore)
         errors = await self._apply_policies(policies, semaphore)
-        fallbacks: Sequence[AdmissionObject] = ()
-        is_covered = True
+        coverage = _Coverage(is_complete=True)
         if error := await self._apply_if_changed(configuration, semaphore):
             errors.append(error)
-            live = await self._read_configuration(configuration.path)
-            if has_same_webhooks(configuration, live):
-                self._fallback.note_stored(configuration)
-            elif self._fallback.should_fall_back(configuration, error, live):
-                fallbacks = list(build_fallback_policies_for_webhooks(configuration))
-                is_covered = not await self._apply_policies(fallbacks, semaphore)
-            else:
-                is_covered = False
+            coverage = await self._fall_back_if_needed(configuration, error, semaphore)
         else:
             self._fallback.note_stored(configuration)
 
-        # An obsolete policy may be all that restricts agents until its replacement is stored.
+        # 2. Find the obsolete objects. An obsolete policy may be all that restricts agents until
+        # its replacement is stored.
         obsolete: set[str] = set()
-        if is_covered:
-            wanted = {each.path for each in (*admission_objects, *fallbacks)}
-            obsolete = (self._existing | self._last_writes.keys()) - wanted
-        # Wait for the new policies to load before deleting old objects, or before a new operator
-        # becomes ready. In other cases, do not delay the next change.
-        if obsolete or (is_new and not errors):
+        if coverage.is_complete:
+            wanted_paths = {wanted.path for wanted in (*admission_objects, *coverage.fallbacks)}
+            obsolete = (self._existing | self._last_writes.keys()) - wanted_paths
+
+        # 3. Wait for the new policies to load before deleting obsolete objects, or before a new
+        # operator becomes ready. In other cases, do not delay the next change.
+        if obsolete or (has_new_webhook and not errors):
             await asyncio.sleep(self.get_seconds_until_policies_loaded())
-        self.labelling_error = next(iter(await self._apply_all(optional, semaphore)), None)
+
+        # 4. Write the mutating webhook configuration, and delete the obsolete objects.
+        labelling_errors = await self._apply_all(mutating_webhooks, semaphore)
+        self.labelling_error = next(iter(labelling_errors), None)
         for path in obsolete:
             if error := await self._delete_obsolete_object(path):
                 errors.append(error)
         if errors:
             raise errors[0]
-        self._watches.check({get_collection_path(each.kind) for each in (*policies, configuration)})
+        required_objects = (*policies, configuration)
+        self._watches.check({get_collection_path(required.kind) for required in required_objects})
+
+    async def _fall_back_if_needed(
+        self, configuration: AdmissionObject, error: ApiError, semaphore: asyncio.Semaphore
+    ) -> _Coverage:
+        """Handle a failed write of the webhook configuration: write fallback policies if due."""
+        live = await self._read_configuration(configuration.path)
+        if has_same_webhooks(configuration, live):  # The cluster has it despite the error.
+            self._fallback.note_stored(configuration)
+            return _Coverage(is_complete=True)
+        if not self._fallback.should_fall_back(configuration, error, live):
+            return _Coverage(is_complete=False)
+        fallbacks = list(build_fallback_policies_for_webhooks(configuration))
+        fallback_errors = await self._apply_policies(fallbacks, semaphore)
+        return _Coverage(is_complete=not fallback_errors, fallbacks=fallbacks)
 
     async def _apply_policies(
         self, policies: Sequence[AdmissionObject], semaphore: asyncio.Semaphore

@@ -104,42 +104,51 @@ def find_last_foreign_field_manager(document: JsonObject, own_manager_prefix: st
 def _iter_differing_leaves(
     desired: Any, observed: Any, path: str, *, only_desired: bool = False
 ) -> Iterator[tuple[str, Any, Any]]:
+    """Yields the path, the desired value and the observed value wherever two JSON values differ.
+
+    A path looks like `webhooks[NAME].failurePolicy`. A value that one side lacks is `_ABSENT`.
+
+    `only_desired` ignores what the API server does to a stored object: it adds fields, and omits
+    empty ones. An added field of a selector still counts, since it narrows the selector.
+    """
     if isinstance(desired, Mapping) and isinstance(observed, Mapping):
         keys = sorted(desired.keys() | observed.keys())
         if only_desired and not path.endswith("Selector"):
             keys = list(desired)
         for key in keys:
-            step = f"{path}.{key}" if path else str(key)
+            field_path = f"{path}.{key}" if path else str(key)
             yield from _iter_differing_leaves(
                 desired.get(key, _ABSENT),
                 observed.get(key, _ABSENT),
-                step,
+                field_path,
                 only_desired=only_desired,
             )
     elif _is_list(desired) and _is_list(observed):
-        one, other = _index_list_items(desired), _index_list_items(observed)
+        desired_items = _index_list_items(desired)
+        observed_items = _index_list_items(observed)
         # an item that was added to a list always counts as a difference
-        for key in dict.fromkeys((*one, *other)):
+        for key in dict.fromkeys((*desired_items, *observed_items)):
             yield from _iter_differing_leaves(
-                one.get(key, _ABSENT),
-                other.get(key, _ABSENT),
+                desired_items.get(key, _ABSENT),
+                observed_items.get(key, _ABSENT),
                 f"{path}[{key}]",
                 only_desired=only_desired,
             )
-    elif (
-        only_desired
-        and observed is _ABSENT
-        and not desired
-        and desired is not False
-        and desired != 0
-    ):
+    elif only_desired and observed is _ABSENT and _is_empty(desired):
         return  # the API server omits empty fields
-    elif (
-        desired is _ABSENT
-        or observed is _ABSENT
-        or render_canonical_json(desired) != render_canonical_json(observed)
-    ):
+    elif not _is_same_value(desired, observed):
         yield path, desired, observed
+
+
+def _is_empty(value: Any) -> bool:
+    """Whether a JSON value is null, "", [] or {}. False and 0 are not empty."""
+    return not value and value is not False and value != 0
+
+
+def _is_same_value(desired: Any, observed: Any) -> bool:
+    if desired is _ABSENT or observed is _ABSENT:
+        return False
+    return render_canonical_json(desired) == render_canonical_json(observed)
 
 
 def _is_list(value: Any) -> bool:

@@ -55,56 +55,83 @@ class ProtectionDriftReconciler:
             return
         self._last_inputs = None
         environments = tuple(settings.environments.values())
-        memberships = {
-            each.meta.uid: lost_protection.compute_environments_of_namespace(each, environments)
-            for each in namespaces
-        }
-        known, self._settings = self._settings, settings
-        environments_then = {**settings.environments, **(known.environments if known else {})}
-        holding = {
-            name: each for name, each in environments_then.items() if each.mode is Mode.ENFORCE
-        }
-        elsewhere = (
-            {
-                name: lost_protection.find_namespaces_moved_to_other_environment(
-                    name, known, settings, snapshot.namespaces
-                )
-                for name in holding
-            }
-            if known
-            else {}
-        )
-        departed: defaultdict[str, list[NamespaceDeparture]] = defaultdict(list)
-        for each in namespaces:
-            before = self._memberships.get(
-                each.meta.uid
-            ) or lost_protection.read_environments_annotation(each)
-            if not each.meta.deleting:
-                for one in lost_protection.find_environments_left_by_namespace(
-                    each, before, memberships[each.meta.uid], holding
-                ):
-                    if each.meta.name not in elsewhere.get(one.environment, ()):
-                        departed[one.environment].append(one)
+        memberships = {}
+        for namespace in namespaces:
+            membership = lost_protection.compute_environments_of_namespace(namespace, environments)
+            memberships[namespace.meta.uid] = membership
+
+        # 1. Compare with the last pass, and remember this one for the next.
+        previous = self._settings  # None in the first pass of this process
+        self._settings = settings
+        departures = self._find_departures(snapshot.namespaces, memberships, previous, settings)
         self._memberships = memberships
-        for weakened in (
-            lost_protection.find_resources_with_weakened_protection(
-                known, settings, snapshot.namespaces
+
+        # 2. Report what was lost.
+        if previous is not None:
+            weakened_resources = lost_protection.find_resources_with_weakened_protection(
+                previous, settings, snapshot.namespaces
             )
-            if known
-            else ()
-        ):
-            await self._report_weakened_protection(weakened)
-        for name, those in departed.items():
-            await self._report_namespaces_leaving_environment(name, those)
-        by_labels = frozenset(each.meta.name for each in environments if not each.selector.is_empty)
-        await self._annotate_namespaces(
-            namespaces,
-            {
-                uid: lost_protection.render_environments_annotation(each, by_labels)
-                for uid, each in memberships.items()
-            },
+            for weakened in weakened_resources:
+                await self._report_weakened_protection(weakened)
+        for name, departed in departures.items():
+            await self._report_namespaces_leaving_environment(name, departed)
+
+        # 3. Record on each namespace the environments that it could leave by a change of labels.
+        selecting_by_labels = frozenset(
+            environment.meta.name
+            for environment in environments
+            if not environment.selector.is_empty
         )
+        annotations = {
+            uid: lost_protection.render_environments_annotation(membership, selecting_by_labels)
+            for uid, membership in memberships.items()
+        }
+        await self._annotate_namespaces(namespaces, annotations)
         self._last_inputs = (settings, namespaces)
+
+    def _find_departures(
+        self,
+        namespaces: Mapping[str, Namespace],
+        memberships: Mapping[str, NamespaceMembership],
+        previous: CustomResourceState | None,
+        current: CustomResourceState,
+    ) -> Mapping[str, Sequence[NamespaceDeparture]]:
+        """The namespaces that have left an enforcing environment, by the environment's name.
+
+        `memberships` says, by UID, which environments cover each namespace now. A namespace does
+        not count if it is being deleted, or if it has moved to an environment that protects it at
+        least as well.
+        """
+        # An environment counts as it was in the last pass. One that is new counts as it is now.
+        environments = dict(current.environments)
+        if previous is not None:
+            environments.update(previous.environments)
+        enforcing = {
+            name: environment
+            for name, environment in environments.items()
+            if environment.mode is Mode.ENFORCE
+        }
+        moved_out_of: dict[str, frozenset[str]] = {}
+        if previous is not None:
+            for name in enforcing:
+                moved_out_of[name] = lost_protection.find_namespaces_moved_to_other_environment(
+                    name, previous, current, namespaces
+                )
+
+        departures: defaultdict[str, list[NamespaceDeparture]] = defaultdict(list)
+        for namespace in namespaces.values():
+            if namespace.meta.deleting:
+                continue
+            before = self._memberships.get(namespace.meta.uid)
+            if before is None:  # This process sees the namespace for the first time.
+                before = lost_protection.read_environments_annotation(namespace)
+            after = memberships[namespace.meta.uid]
+            for departure in lost_protection.find_environments_left_by_namespace(
+                namespace, before, after, enforcing
+            ):
+                if namespace.meta.name not in moved_out_of.get(departure.environment, ()):
+                    departures[departure.environment].append(departure)
+        return departures
 
     async def _report_weakened_protection(self, weakened_resource: WeakenedResource) -> None:
         self._metrics.count_protection_weakened(weakened_resource.plural)

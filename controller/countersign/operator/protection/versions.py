@@ -1,6 +1,10 @@
-"""Detects whether an older version's webhook pods or webhook configuration are still in use.
+"""Detects the parts of another release that are in use during an upgrade, or after a rollback.
 
-It also detects a rollback to them (docs/installation/upgrade.md).
+There are three (docs/installation/upgrade.md):
+
+- webhook pods that lack the endpoint for the agent rules;
+- a webhook configuration that has entries for agents, but sends nothing to that endpoint;
+- a webhook configuration that selects custom resources by the agent label.
 """
 
 from contextlib import suppress
@@ -15,8 +19,8 @@ from countersign.policies.objects import CONFIGURATION, WEBHOOK_SERVICE, get_col
 async def has_outdated_webhook_pods(api: Api, namespace: str) -> bool:
     """Whether any webhook pod lacks the endpoint for the agent rules. Raises ApiError.
 
-    The Deployment's template counts too: a rollback changes it seconds before an older pod is
-    ready.
+    The Deployment's template counts too: a rollback changes it seconds before a pod without the
+    endpoint is ready.
     """
     try:
         deployment = await api.get(
