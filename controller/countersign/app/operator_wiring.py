@@ -120,12 +120,18 @@ def build_operator(
     context: OperatorContext,
     features: Sequence[Callable[[OperatorContext, AdmissionCompiler], OperatorExtension]],
 ) -> OperatorComponents:
-    """`features`: the hooks `operator` of app/features.py."""
+    """Build the operator's components and its three reconcile loops. Nothing is started here.
+
+    `features` are the hooks `operator` of app/features.py. Exactly one of them must provide a
+    `retainer`, and exactly one `accidents`.
+    """
     settings = context.settings
+
+    # 1. Build what compiles and writes the admission objects, and what they depend on.
     owners = _build_data_owning_kinds_tracker(context)
     workload_owners = _build_workload_owner_tracker(context)
     account_tracker = _build_account_tracker(context)
-    tampering, writer = _build_lockdown_reconciler_and_writer(context)
+    lockdown, writer = _build_lockdown_reconciler_and_writer(context)
     outage = WebhookHealthReconciler(
         context.api,
         context.clock,
@@ -141,20 +147,32 @@ def build_operator(
         account_tracker,
         lambda: owners.observed.add_workload_owners(workload_owners.observed),
     )
+
+    # 2. Let the features add their parts.
     extensions = tuple(extend(context, compiler) for extend in features)
-    [retainer] = [each.retainer for each in extensions if each.retainer]
+    [retainer] = [extension.retainer for extension in extensions if extension.retainer]
     [accidents] = [extension.accidents for extension in extensions if extension.accidents]
-    announcers = filter(None, (extension.announce_accidents for extension in extensions))
-    label_history = next((each.label_history for each in extensions if each.label_history), None)
-    authorizer = next((each.authorizer_files for each in extensions if each.authorizer_files), None)
+    label_history: LabelHistory | None = None
+    authorizer: AuthorizerFiles | None = None
+    before_requests: list[Reconciler] = []
+    after_requests: list[Reconciler] = []
+    announcers = []
+    for extension in extensions:
+        label_history = label_history or extension.label_history
+        authorizer = authorizer or extension.authorizer_files
+        before_requests.extend(extension.before_requests)
+        after_requests.extend(extension.after_requests)
+        if extension.announce_accidents:
+            announcers.append(extension.announce_accidents)
 
     def notify(topic: str, notification: Notification) -> None:
         for extension in extensions:
             if extension.notify:
                 extension.notify(topic, notification)
 
+    # 3. Put the reconcilers into the loops, in the order in which they run.
     protection = _build_protection_reconciler(context, compiler, certificate, outage, authorizer)
-    bulletin = InstallationStatusReconciler(
+    installation_status = InstallationStatusReconciler(
         context.statuses,
         build_lockdown_condition,
         lambda default: build_break_glass_condition(default, context.clock.now()),
@@ -166,16 +184,16 @@ def build_operator(
         ),
         fields=lambda: {"strongerAccounts": account_tracker.format_status_lines()},
     )
-    # Run the tampering reconciler before the one that repairs admission policies, so that a
+    # Run the lockdown reconciler before the one that repairs admission policies, so that a
     # repaired policy or webhook configuration counts towards the current lockdown of agents.
-    enforcing = (outage, tampering, protection)
+    enforcing = (outage, lockdown, protection)
     reporting: tuple[Reconciler, ...] = (
-        bulletin,
+        installation_status,
         LabellingStatusReconciler(context.statuses, lambda: writer.labelling_error),
-        *(reconciler for each in extensions for reconciler in each.before_requests),
+        *before_requests,
         _build_change_request_reconcilers(context, retainer, label_history),
         OrphanedApprovalReconciler(context.api),
-        *(reconciler for each in extensions for reconciler in each.after_requests),
+        *after_requests,
         *(build_announcer(accidents) for build_announcer in announcers),
         ProtectionDriftReconciler(context.api, context.event_recorder, context.metrics),
         BreakGlassReconciler(
