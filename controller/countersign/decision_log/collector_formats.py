@@ -188,38 +188,47 @@ def extract_records_from_collector_entry(
 
 
 def _find_records_in_json(value: Any, text: str, depth: int) -> list[ExtractedRecord]:
-    """The records in a JSON value."""
+    """The records in a JSON value: the value itself, or those that a collector has wrapped in it.
+
+    `text` is the line that the value was parsed from, or "" if the value is only a part of it.
+    `depth` is the number of levels that may still be searched.
+    """
     if not depth:
         return []
+    if isinstance(value, dict) and _is_decision_log_record(value):
+        return _separate_record_from_added_fields(value, text, depth)
+    records: list[ExtractedRecord] = []
     if isinstance(value, str):
-        return [
-            found
-            for line in value.split("\n")
-            if '{"' in line
-            for found in extract_records_from_collector_entry(line, depth - 1)
-        ]
-    if isinstance(value, list):
-        return [found for item in value for found in _find_records_in_json(item, "", depth - 1)]
-    if not isinstance(value, dict):
-        return []
-    if not _is_decision_log_record(value):
-        return _deduplicate_records(
-            found
-            for member in _restore_google_cloud_timestamp(value).values()
-            for found in _find_records_in_json(member, "", depth - 1)
-        )
-    if type(value) is _DictWithDuplicateKeys:
-        return [
-            ExtractedRecord(
-                dict(value), text, "has a duplicate JSON key, so parsers could read it differently"
-            )
-        ]
-    if _COLLECTOR_FIELDS.isdisjoint(value):
-        return [ExtractedRecord(value, text)]
-    added = {key: value.pop(key) for key in _COLLECTOR_FIELDS & value.keys()}
-    return _deduplicate_records(
-        [ExtractedRecord(value, added=added.keys()), *_find_records_in_json(added, "", depth - 1)]
-    )
+        for line in value.split("\n"):
+            if '{"' in line:
+                records.extend(extract_records_from_collector_entry(line, depth - 1))
+    elif isinstance(value, list):
+        for item in value:
+            records.extend(_find_records_in_json(item, "", depth - 1))
+    elif isinstance(value, dict):
+        for member in _restore_google_cloud_timestamp(value).values():
+            records.extend(_find_records_in_json(member, "", depth - 1))
+        records = _deduplicate_records(records)
+    return records
+
+
+def _separate_record_from_added_fields(
+    record: Json, text: str, depth: int
+) -> list[ExtractedRecord]:
+    """The record without the fields that a collector has added, and then any records in those.
+
+    The added fields are removed from `record` itself. A record with a duplicate key is returned
+    whole, with that fault.
+    """
+    if type(record) is _DictWithDuplicateKeys:
+        fault = "has a duplicate JSON key, so parsers could read it differently"
+        return [ExtractedRecord(dict(record), text, fault)]
+    if _COLLECTOR_FIELDS.isdisjoint(record):
+        return [ExtractedRecord(record, text)]
+    added = {key: record.pop(key) for key in _COLLECTOR_FIELDS & record.keys()}
+    # A field such as `log` may hold the original line.
+    records_in_added = _find_records_in_json(added, "", depth - 1)
+    return _deduplicate_records([ExtractedRecord(record, added=added.keys()), *records_in_added])
 
 
 def _deduplicate_records(records: Iterable[ExtractedRecord]) -> list[ExtractedRecord]:

@@ -6,10 +6,13 @@ newest segment, and `resourceVersion` puts their writes in order. A segment that
 old is closed, and names the slot of its successor. The successor overwrites whatever is in that
 slot, so the size is bounded without any deletion.
 
-- shares.py: which records each share gets, and how large it is.
-- segment.py: the format of segments and batches.
-- ring.py: appends to one share through the API server.
-- writer.py: queues a process's records, and limits how much it writes.
-- reader.py: reads what is stored, and checks the chains of segments and batches.
-- verification.py: also checks each record.
+Start with `segment.py`, which has the format of segments and batches.
+
+`writer.py` queues a process's records, and limits how much it writes. `shares.py` says which
+records each share gets, and how large it is. `ring.py` appends a batch to one share through the API
+server.
+
+`reader.py` reads what is stored, and checks the chains of segments and batches. From what it has
+read, `verification.py` also checks each record, and `coverage.py` finds the periods in which no
+process is known to have stored its records.
 """
