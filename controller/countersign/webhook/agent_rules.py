@@ -107,7 +107,8 @@ class AgentRuleEvaluator:
         self, request: Request, snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         rules = self.find_matching_rules(request)
-        # A newer operator may have compiled rules that this version of the webhook does not have.
+        # During a rolling upgrade, the next release's operator may already have compiled a rule
+        # into the webhook configuration that this webhook pod does not have.
         if not rules:
             answer = denial.deny_unrecognized_request(
                 f"This version of Countersign has no rule for {request.operation} of {request.kind}. Retry. If it persists, tell your platform team."
