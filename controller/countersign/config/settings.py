@@ -48,7 +48,11 @@ _OBSOLETE_VARIABLES: Final = {
     "CERTIFICATE_SOURCE": _EXTERNAL_CERTIFICATE_HINT,
     "NOTE_EVERY": "Change requests show where the decision log stood.",
 }
-"""Environment variables of earlier versions, each with a hint about what replaces it."""
+"""Environment variables, without `COUNTERSIGN_`, that have no effect any more.
+
+A Deployment from an earlier release's chart may still set them. Each then gets a warning, with this
+hint about what replaces it.
+"""
 
 _log: Final = logging.getLogger(__name__)
 
