@@ -62,6 +62,15 @@ class Batch(NamedTuple):
     shared: Sequence[Fact]
 
 
+class _Common(NamedTuple):
+    """What all requests of a batch have in common. It is stated once, and left out of the rows."""
+
+    losses: Sequence[str]
+    comments: Sequence[Line]
+    has_one_requester: bool
+    has_one_reason: bool
+
+
 def can_be_approved_in_batch(change_request: RequestView) -> bool:
     """Whether one line describes the whole change, and the target does not look like production.
 
@@ -118,52 +127,76 @@ def format_batch_title(requests: Sequence[RequestView]) -> str:
 
 
 def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
-    losses = [
-        found.lost if (found := assess_recoverability(each, now)) else () for each in requests
-    ]
-    shared_losses = [each for each in losses[0] if all(each in lost for lost in losses)]
-    is_one_requester = len({format_requester(each) for each in requests}) == 1
-    is_one_reason = len({each.reason for each in requests}) == 1
-    titles = Counter(map(format_title, requests))
-    comments = {each.name: list_comments(each.approvals) for each in requests}
-    shared_comments = [
-        line
-        for line in comments[requests[0].name]
-        if all(line in lines for lines in comments.values())
-    ]
+    """Returns a row for each request, and the facts that apply to the whole batch."""
+    common = _find_common(requests, now)
+    title_counts = Counter(map(format_title, requests))
     rows = []
     for request in requests:
         title = format_title(request)
-        lines = [
-            (Alert("Protected from people."),) * request.review.is_protected_from_people,
-            *(each.line for each in list_warnings(request, now)),
-            *_describe_effect_of_change(request, now, shared_losses),
-            () if is_one_requester else (f"{REQUESTER}: {format_requester(request)}",),
-            ()
-            if is_one_reason
-            else (Muted(f"Reason: {quote_requester_reason(request) or 'none given'}"),),
-            (f"Requested more than once, here as {request.name}.",) * (titles[title] > 1),
-            *(line for line in comments[request.name] if line not in shared_comments),
-        ]
-        rows.append(BatchRow(request, title, [line for line in lines if line]))
-    checked = [at for each in requests if get_usage_state(each) and (at := each.review.at)]
-    namespaces = [each for each in requests if each.is_deletion and each.target.is_namespace]
-    deletions: list[Line] = [
-        (Alert("Permanently lost with each:"), f" {'; '.join(shared_losses)}.")
-        * bool(shared_losses),
-        (describe_secrets(namespaces),) * bool(namespaces),
-    ]
-    shared = drop_empty_facts(
-        Fact(DELETES, [line for line in deletions if line]),
-        make_titled_fact(REQUESTER, format_requester(requests[0]) * is_one_requester),
-        describe_requester_reason(requests[0]) if is_one_reason else Fact("", []),
-        Fact(COMMENTS, shared_comments),
-        describe_denied_workaround_attempts(list(requests)),
-        make_titled_fact(
-            USAGE, f"Checked {format_time_ago(min(checked), now)}." if checked else ""
-        ),
+        lines = _list_row_lines(request, common, now, is_repeated=title_counts[title] > 1)
+        rows.append(BatchRow(request, title, lines))
+    return Batch(format_batch_title(requests), rows, _list_shared_facts(requests, common, now))
+
+
+def _find_common(requests: Sequence[RequestView], now: datetime) -> _Common:
+    losses = []
+    for request in requests:
+        recoverability = assess_recoverability(request, now)
+        losses.append(recoverability.lost if recoverability else ())
+    comments = [list_comments(request.approvals) for request in requests]
+    return _Common(
+        losses=[loss for loss in losses[0] if all(loss in others for others in losses)],
+        comments=[line for line in comments[0] if all(line in others for others in comments)],
+        has_one_requester=len({format_requester(request) for request in requests}) == 1,
+        has_one_reason=len({request.reason for request in requests}) == 1,
     )
-    return Batch(format_batch_title(requests), rows, shared)
+
+
+def _list_row_lines(
+    request: RequestView, common: _Common, now: datetime, *, is_repeated: bool
+) -> list[Line]:
+    """`is_repeated` means that another request of the batch has the same title."""
+    lines: list[Line] = []
+    if request.review.is_protected_from_people:
+        lines.append((Alert("Protected from people."),))
+    lines += [warning.line for warning in list_warnings(request, now)]
+    lines += _describe_effect_of_change(request, now, common.losses)
+    if not common.has_one_requester:
+        lines.append((f"{REQUESTER}: {format_requester(request)}",))
+    if not common.has_one_reason:
+        lines.append((Muted(f"Reason: {quote_requester_reason(request) or 'none given'}"),))
+    if is_repeated:
+        lines.append((f"Requested more than once, here as {request.name}.",))
+    lines += [line for line in list_comments(request.approvals) if line not in common.comments]
+    return [line for line in lines if line]
+
+
+def _list_shared_facts(
+    requests: Sequence[RequestView], common: _Common, now: datetime
+) -> list[Fact]:
+    deletes: list[Line] = []
+    if common.losses:
+        deletes.append((Alert("Permanently lost with each:"), f" {'; '.join(common.losses)}."))
+    namespace_deletions = [
+        request for request in requests if request.is_deletion and request.target.is_namespace
+    ]
+    if namespace_deletions:
+        deletes.append((describe_secrets(namespace_deletions),))
+
+    facts = [Fact(DELETES, deletes)]
+    if common.has_one_requester:
+        facts.append(make_titled_fact(REQUESTER, format_requester(requests[0])))
+    if common.has_one_reason:
+        facts.append(describe_requester_reason(requests[0]))
+    facts.append(Fact(COMMENTS, common.comments))
+    facts.append(describe_denied_workaround_attempts(list(requests)))
+    usage_checked_at = [
+        request.review.at for request in requests if get_usage_state(request) and request.review.at
+    ]
+    if usage_checked_at:
+        oldest = min(usage_checked_at)
+        facts.append(make_titled_fact(USAGE, f"Checked {format_time_ago(oldest, now)}."))
+    return drop_empty_facts(*facts)
 
 
 def _describe_effect_of_change(

@@ -63,7 +63,12 @@ def list_request_details(
     others = ", ".join(
         f"{count} {state.lower()}" for state, count in Counter(states_of_other_requests).items()
     )
-    is_repeat = change_request.round > 1
+    repeat = ""
+    if change_request.round > 1:
+        repeat = f"{change_request.round}: an earlier request for this change has ended"
+    can_approve = ""
+    if change_request.is_pending:
+        can_approve = join_truncated(change_request.remaining_reviewers)
     return drop_empty_facts(
         _describe_labels("Labels", review.labels),
         _describe_labels("Namespace labels", review.namespace_labels),
@@ -72,15 +77,9 @@ def list_request_details(
             "Username", change_request.requester.username if change_request.requester.agents else ""
         ),
         make_titled_fact("Other requests", others and f"{others}, by the same requester"),
-        make_titled_fact(
-            "Round",
-            f"{change_request.round}: an earlier request for this change has ended" * is_repeat,
-        ),
+        make_titled_fact("Round", repeat),
         describe_missing_approvals(change_request),
-        make_titled_fact(
-            "Can approve",
-            join_truncated(change_request.remaining_reviewers) * change_request.is_pending,
-        ),
+        make_titled_fact("Can approve", can_approve),
         make_titled_fact("Request", change_request.name),
     )
 

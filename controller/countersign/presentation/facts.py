@@ -160,13 +160,12 @@ def _describe_object_recovery(
     if target.kind in ("persistentvolumeclaims", "persistentvolumes") and recoverability.data:
         return []
     objects = summarize_namespace_objects(change_request, skip_pvcs=bool(recoverability.data))
-    restorable = (
-        ""
-        if not recoverability.are_objects_restorable
-        else " Also restorable."
-        if recoverability.is_data_restorable and not recoverability.lost
-        else f" Restorable {recoverability.deadline}, then lost."
-    )
+    if not recoverability.are_objects_restorable:
+        restorable = ""
+    elif recoverability.is_data_restorable and not recoverability.lost:
+        restorable = " Also restorable."
+    else:
+        restorable = f" Restorable {recoverability.deadline}, then lost."
     emphasis = str if recoverability.data else Strong
     lines: list[Line] = [(emphasis(f"{objects or 'No workloads or Services'}."), restorable)]
     if target.kind == "services" and change_request.load_balancers:

@@ -44,7 +44,7 @@ class RequestKind(Enum):
     ANNOTATE_CLOUD_ACCOUNT = auto()
 
     UNKNOWN = auto()
-    """Opened by a later version."""
+    """An operation or action that this release does not know. A later one opened the request."""
 
 
 _ACTIONS: Final[dict[AccessAction, RequestKind]] = {

@@ -57,7 +57,8 @@ def _list_signs_of_production(change_request: RequestView) -> Iterator[tuple[str
                 yield prefix, f"{key}={value}"
     for change in review.label_changes:
         if change.old is not None and is_production_label(change.key, change.old):
-            yield f"former {'namespace ' * change.on_namespace}label", f"{change.key}={change.old}"
+            source = "former namespace label" if change.on_namespace else "former label"
+            yield source, f"{change.key}={change.old}"
     if looks_like_production(target.name):
         yield "its name", ""
     if looks_like_production(target.namespace):

@@ -61,12 +61,15 @@ class Recoverability(NamedTuple):
 
 
 def assess_recoverability(change_request: RequestView, now: datetime) -> Recoverability | None:
-    """None if the request deletes nothing, or has ended without a deletion."""
-    retention, target = change_request.retention, change_request.target
+    """Returns None if the request deletes nothing, or has ended without a deletion."""
+    retention = change_request.retention
+    target = change_request.target
     is_abandoned = change_request.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
     if (target.resource, target.subresource) == ("secrets", "erase"):
         return None if is_abandoned else Recoverability(lost=("the values of this Secret",))
-    if not change_request.is_deletion or (is_abandoned and retention == Retention()):
+    if not change_request.is_deletion:
+        return None
+    if is_abandoned and retention == Retention():
         return None
     if not change_request.is_counted:
         balancers = change_request.load_balancers
@@ -77,24 +80,31 @@ def assess_recoverability(change_request: RequestView, now: datetime) -> Recover
         )
     if retention.is_restored:
         return Recoverability(ended=retention.restored_or_released_text)
-    disks = [
-        each for each in change_request.losses.items if each.kind is not LossKind.LOAD_BALANCER
-    ]
+    return _assess_counted_deletion(change_request, now)
+
+
+def _assess_counted_deletion(change_request: RequestView, now: datetime) -> Recoverability:
+    """Assesses a deletion whose losses the operator has counted, and that was not undone."""
+    retention = change_request.retention
+    losses = change_request.losses
+    is_anything_restorable = bool(retention.restorable_items)
+    disks = [loss for loss in losses.items if loss.kind is not LossKind.LOAD_BALANCER]
     # A PersistentVolumeClaim that is not bound has no data, and is restored like any object.
     has_data = (
-        retention.volume_count or not retention.restorable_items or any(d.size for d in disks)
+        retention.volume_count or not is_anything_restorable or any(disk.size for disk in disks)
     )
+    # The reclaim policy is known only for the disks that the status lists.
+    are_all_disks_listed = bool(disks) and not losses.more_claims
+    deadline = ""
+    if is_anything_restorable:
+        deadline = format_undo_deadline(retention, change_request.outcome, now)
     return Recoverability(
         data=format_volume_size_and_count(change_request) if has_data else "",
         size=_format_total_size(change_request),
-        is_data_restorable=bool(retention.volume_count_and_size and retention.restorable_items),
-        are_disks_retained=bool(disks)
-        and all(each.is_disk_retained for each in disks)
-        and not change_request.losses.more_claims,
-        are_objects_restorable=bool(retention.objects and retention.restorable_items),
-        deadline=format_undo_deadline(retention, change_request.outcome, now)
-        if retention.restorable_items
-        else "",
+        is_data_restorable=is_anything_restorable and bool(retention.volume_count_and_size),
+        are_disks_retained=are_all_disks_listed and all(disk.is_disk_retained for disk in disks),
+        are_objects_restorable=is_anything_restorable and bool(retention.objects),
+        deadline=deadline,
         lost=_list_permanently_lost_resources(change_request),
         ended=retention.restored_or_released_text,
     )
@@ -155,9 +165,8 @@ def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, 
         pass
     elif not retention.restorable_items:
         lost.append(_ALL_OBJECTS if target.is_namespace else "the object")
-    elif (
-        target.is_namespace
-    ):  # without the history, the operator saved only the namespace's workloads
+    elif target.is_namespace:
+        # Without the history, the operator saved only the namespace's workloads.
         lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]
     is_known = _are_cascading_deletions_known(target) or spares_deployed_objects(change_request)
     if not retention.lost and not is_known:

@@ -1,8 +1,9 @@
 """A typed, read-only view of a ChangeRequest, for the plugin, the web UI and notifications.
 
 It uses named tuples, because importing the pydantic schemas takes longer than most commands run.
-It validates nothing, so it also reads objects of older and newer versions: an absent field is
-empty. What a reviewer signs is built from the validated schema instead (approvals.py).
+It validates nothing, because the plugin and the cluster may run different releases: an absent field
+is empty, and an unknown field is ignored. What a reviewer signs is built from the validated schema
+instead (approvals.py).
 """
 
 from collections.abc import Mapping, Sequence
@@ -307,7 +308,11 @@ def identify_requested_change(document: JsonObject) -> str:
 def _read_remaining_reviewers(
     status: JsonObject, approvals: Sequence[ApprovalView]
 ) -> tuple[str, ...]:
-    """An older operator lists only the eligible reviewers, including those who have approved."""
+    """Returns the reviewers whose approval would help.
+
+    A status without `remainingReviewers`, as written before the operator listed them, has only
+    `eligibleReviewers`. That list includes the reviewers who have already approved.
+    """
     field = "remainingReviewers" if "remainingReviewers" in status else "eligibleReviewers"
     approvers = {approval.reviewer for approval in approvals}
     return tuple(name for name in get_list(status, field) if name not in approvers)

@@ -10,7 +10,7 @@ from countersign.presentation.contents import (
 )
 from countersign.presentation.facts import PERMANENTLY_LOST
 from countersign.presentation.kinds import RequestKind, find_kind
-from countersign.presentation.recoverability import assess_recoverability
+from countersign.presentation.recoverability import Recoverability, assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.text import Alert, Line, Strong, truncate
 from countersign.presentation.warnings import list_warnings
@@ -18,70 +18,82 @@ from countersign.presentation.warnings import list_warnings
 
 def list_warning_headlines(change_request: RequestView, now: datetime) -> list[str]:
     """The headlines of its warnings."""
-    return [
-        *[Alert("Protected from people")] * change_request.review.is_protected_from_people,
-        *(Alert(each.headline) for each in list_warnings(change_request, now)),
-    ]
+    headlines: list[str] = []
+    if change_request.review.is_protected_from_people:
+        headlines.append(Alert("Protected from people"))
+    headlines += [Alert(warning.headline) for warning in list_warnings(change_request, now)]
+    return headlines
 
 
 def summarize_effect_of_change(
     change_request: RequestView, now: datetime, shared_losses: Collection[str] = ()
 ) -> Line:
-    """What it deletes, or the first line of its change. `shared_losses` are stated elsewhere."""
+    """Returns what the request deletes, or else the first line of its change.
+
+    For example: "500 GiB on 1 volume, permanently lost." It leaves out `shared_losses`, which a
+    batch states once for all its requests.
+    """
     if find_kind(change_request) is RequestKind.RESUME_AGENT:
         return (truncate(change_request.suspension, 240),)
-    found = assess_recoverability(change_request, now)
-    if found is None:
-        if change_request.is_scale_to_zero or not change_request.change_lines:
-            return ()
-        more = (
-            " ..."
-            if change_request.change_lines[1:] and not change_request.is_subresource_access
-            else ""
-        )
-        return (truncate(change_request.change_lines[0], 240) + more,)
-    if not found.is_known:
-        return (Strong(f"{found.data}. " if found.data else ""), Alert("Not counted yet."))
+    recoverability = assess_recoverability(change_request, now)
+    if recoverability is None:
+        return _summarize_change_lines(change_request)
+    if not recoverability.is_known:
+        data = f"{recoverability.data}. " if recoverability.data else ""
+        return (Strong(data), Alert("Not counted yet."))
+
     parts: list[str] = []
-    if found.data:
-        parts += [Strong(found.data), ", "]
-        parts.append(
-            f"restorable {found.deadline}."
-            if found.is_data_restorable
-            else "disk not deleted."
-            if found.are_disks_retained
-            else Alert("permanently lost.")
-        )
+    if recoverability.data:
+        parts += [Strong(recoverability.data), ", ", _summarize_data_recovery(recoverability)]
     elif change_request.is_deletion:
-        objects = (
-            summarize_namespace_objects(change_request, skip_pvcs=False)
-            or "No workloads or Services"
-        )
-        restorable = f", restorable {found.deadline}" if found.are_objects_restorable else ""
-        parts.append(f"{objects}{restorable}.")
-    if lost := [each for each in found.lost if each not in shared_losses]:
-        parts += [" " * bool(parts), PERMANENTLY_LOST, f" {'; '.join(lost)}."]
+        objects = summarize_namespace_objects(change_request, skip_pvcs=False)
+        restorable = ""
+        if recoverability.are_objects_restorable:
+            restorable = f", restorable {recoverability.deadline}"
+        parts.append(f"{objects or 'No workloads or Services'}{restorable}.")
+    if lost := [loss for loss in recoverability.lost if loss not in shared_losses]:
+        separator = " " if parts else ""
+        parts += [separator, PERMANENTLY_LOST, f" {'; '.join(lost)}."]
     if may_namespace_contain_only_secrets(change_request):
         parts += [" ", Alert(describe_secrets([change_request]))]
     return tuple(parts)
 
 
+def _summarize_change_lines(change_request: RequestView) -> Line:
+    """Returns the first line of the change. For a scale to zero, the title already says it all."""
+    lines = change_request.change_lines
+    if change_request.is_scale_to_zero or not lines:
+        return ()
+    summary = truncate(lines[0], 240)
+    if len(lines) > 1 and not change_request.is_subresource_access:
+        summary += " ..."
+    return (summary,)
+
+
+def _summarize_data_recovery(recoverability: Recoverability) -> str:
+    if recoverability.is_data_restorable:
+        return f"restorable {recoverability.deadline}."
+    if recoverability.are_disks_retained:
+        return "disk not deleted."
+    return Alert("permanently lost.")
+
+
 def format_effect_for_table_cell(change_request: RequestView, now: datetime) -> Line:
     """For a cell of a table, such as "500 GiB, restorable"; empty unless it deletes something."""
-    found = assess_recoverability(change_request, now)
-    if found is None:
+    recoverability = assess_recoverability(change_request, now)
+    if recoverability is None:
         return ()
-    verdict = (
-        Alert("not counted")
-        if not found.is_known
-        else "restorable"
-        if not found.is_irreversible
-        else Alert("partly lost" if found.deadline else "permanently lost")
-    )
-    size = (f"{found.size or found.data}, ",) if found.data else ()
-    unlisted = (
-        (", ", Alert("Secrets unknown"))
-        if may_namespace_contain_only_secrets(change_request)
-        else ()
-    )
-    return (*size, verdict, *unlisted)
+    parts: list[str] = []
+    if recoverability.data:
+        parts.append(f"{recoverability.size or recoverability.data}, ")
+    if not recoverability.is_known:
+        parts.append(Alert("not counted"))
+    elif not recoverability.is_irreversible:
+        parts.append("restorable")
+    elif recoverability.deadline:
+        parts.append(Alert("partly lost"))
+    else:
+        parts.append(Alert("permanently lost"))
+    if may_namespace_contain_only_secrets(change_request):
+        parts += [", ", Alert("Secrets unknown")]
+    return tuple(parts)

@@ -38,15 +38,16 @@ def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineE
 
 
 def _describe_current_state(change_request: RequestView, now: datetime) -> TimelineEvent:
-    state, missing = change_request.state, change_request.required - change_request.approved
+    state = change_request.state
+    missing = change_request.required - change_request.approved
     if change_request.is_pending:
-        awaited = (
-            f"{change_request.confirmer} to confirm"
-            if change_request.confirmer
-            else format_count(missing, "more approval" if change_request.approved else "approval")
-            if missing > 0
-            else "Countersign to retain the data"
-        )
+        if change_request.confirmer:
+            awaited = f"{change_request.confirmer} to confirm"
+        elif missing > 0:
+            noun = "more approval" if change_request.approved else "approval"
+            awaited = format_count(missing, noun)
+        else:
+            awaited = "Countersign to retain the data"
         left = format_time_left(change_request, now)
         return TimelineEvent(state, f"Waiting for {awaited}", note=(f"Expires in {left}",))
     if state == Outcome.APPROVED:

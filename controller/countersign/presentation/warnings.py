@@ -63,15 +63,18 @@ def list_warnings(change_request: RequestView, now: datetime) -> list[RequestWar
 
 
 def describe_label_change(change: LabelChangeView, now: datetime) -> Line:
-    who, when = f"Agent {change.agent}", f" {format_time_ago(change.at, now)}" if change.at else ""
+    who = f"Agent {change.agent}"
+    when = f" {format_time_ago(change.at, now)}" if change.at else ""
     if not change.key:
         what = "its namespace" if change.on_namespace else "it"
         return (f"{who} updated {what}{when}, and may have changed labels.",)
     label = "namespace label" if change.on_namespace else "label"
-    verb = "added" if change.old is None else "removed" if change.new is None else "changed"
-    value = change.new if change.old is None else change.old
-    to = (" to ", _format_label(change.new or "")) if verb == "changed" else ()
-    return (f"{who} {verb} {label} ", _format_label(f"{change.key}={value}"), *to, f"{when}.")
+    if change.old is None:
+        return (f"{who} added {label} ", _format_label(f"{change.key}={change.new}"), f"{when}.")
+    old = _format_label(f"{change.key}={change.old}")
+    if change.new is None:
+        return (f"{who} removed {label} ", old, f"{when}.")
+    return (f"{who} changed {label} ", old, " to ", _format_label(change.new), f"{when}.")
 
 
 def _warn_about_target(change_request: RequestView, now: datetime) -> Iterator[RequestWarning]:
@@ -156,9 +159,12 @@ def _warn_about_protection(request: RequestView) -> Iterator[RequestWarning]:
 def _describe_signs_of_production(signs: Sequence[tuple[str, str]]) -> Line:
     parts: list[str] = []
     for source, label in signs[:_MAX_SIGNS]:
-        parts += [", "] * bool(parts) + (
-            [f"{source} ", _format_label(label)] if label else [source]
-        )
+        if parts:
+            parts.append(", ")
+        if label:
+            parts += [f"{source} ", _format_label(label)]
+        else:
+            parts.append(source)
     more = len(signs) - _MAX_SIGNS
     return (*parts, f" and {more} more" if more > 0 else "")
 
