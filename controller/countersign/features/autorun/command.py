@@ -6,9 +6,10 @@ It does not matter how the tools are started.
 import argparse
 import os
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -203,6 +204,10 @@ def _enable_autorun(
     options: argparse.Namespace,
     terminal: Terminal,
 ) -> None:
+    """Plans the files that make the coding tools use the agent, and writes them once confirmed.
+
+    It fills in `autorun_state`, which is saved as one of those files. Raises CountersignError.
+    """
     tools = [tool for tool in TOOLS if tool.is_installed()]
     if not tools and not options.wrap_login:
         raise CountersignError(
@@ -213,44 +218,25 @@ def _enable_autorun(
         terminal.print_line(style_yellow(warning))
     for tool in tools:
         tool_config.add_kubeconfig_to_tool(file_changes, autorun_state, tool)
-    clusters = [
+
+    contexts_by_cluster = [
         _build_agent_contexts(cluster, autorun_state, options, terminal)
         for cluster in build_kubectl_per_context(options)
     ]
-    chosen = {each[0].name: each[0] for each in clusters}
-    contexts = {
-        **chosen,
-        **{context.name: context for each in clusters for context in each},
-        **chosen,
-    }
-    autorun_state.servers = [
-        get_string(each.cluster_entry, "cluster", "server") for each in chosen.values()
-    ]
-    summary = f"+ authenticates as {autorun_state.agent}, with the context {', '.join(contexts)}"
-    file_changes.stage_write(
-        get_autorun_dir() / KUBECONFIG,
-        render_agent_kubeconfig(autorun_state.agent, list(contexts.values())),
-        [summary],
-    )
-    file_changes.stage_write(
-        get_autorun_dir() / EXPORTS,
-        render_exports_script(get_autorun_dir()),
-        ["+ exports that kubeconfig to the tools' shells"],
-    )
+    selected = {contexts[0].name: contexts[0] for contexts in contexts_by_cluster}
+    _stage_agent_kubeconfig(file_changes, autorun_state.agent, selected, contexts_by_cluster)
     if options.wrap_login:
-        login_wrapper.wrap_exec_plugins(
-            file_changes,
-            autorun_state,
-            {context.name: each[0] for each in reversed(clusters) for context in each},
-        )
-    flags = [
-        *(flag for flag in collect_kubectl_flags(options) if flag.startswith("--kubeconfig")),
-        *(f"--context={name}" for name in chosen),
+        # Each context gets the agent's credentials from its cluster's selected context.
+        sources: dict[str, AgentContext] = {}
+        for contexts in reversed(contexts_by_cluster):  # So the first one wins for a repeated name.
+            for context in contexts:
+                sources[context.name] = contexts[0]
+        login_wrapper.wrap_exec_plugins(file_changes, autorun_state, sources)
+
+    autorun_state.servers = [
+        get_string(context.cluster_entry, "cluster", "server") for context in selected.values()
     ]
-    flags += [f"--namespace={options.namespace}"] if options.namespace else []
-    autorun_state.line = shlex.join(
-        [autorun_state.agent, *flags, *(["--wrap-login"] if options.wrap_login else [])]
-    )
+    autorun_state.line = _format_rerun_arguments(autorun_state.agent, selected, options)
     file_changes.stage_write(
         get_autorun_dir() / RECORD,
         autorun_state.to_json(),
@@ -259,16 +245,59 @@ def _enable_autorun(
     if _confirm_and_apply(file_changes, terminal, yes=options.yes):
         terminal.print_line(
             style_bold("Restart any coding tool that is running."),
-            f" The tools start in context {next(iter(chosen))}, regardless of your current context.",
+            f" The tools start in context {next(iter(selected))}, regardless of your current context.",
         )
-    for found in check_coding_tools_use_agent_identity():
-        terminal.print_line(
-            *(
-                (style_yellow(found.message), f" Remedy: {found.remedy}")
-                if found.remedy
-                else (style_green(found.message),)
-            )
-        )
+    _print_tool_coverage(terminal)
+
+
+def _stage_agent_kubeconfig(
+    file_changes: FileChangePlan,
+    agent: str,
+    selected: Mapping[str, AgentContext],
+    contexts_by_cluster: Sequence[Sequence[AgentContext]],
+) -> None:
+    """Plans the agent's kubeconfig, and the script that exports its path.
+
+    The contexts that the user has `selected` come first, and no other context replaces them.
+    """
+    contexts = dict(selected)
+    for context in chain.from_iterable(contexts_by_cluster):
+        if context.name not in selected:
+            contexts[context.name] = context
+    file_changes.stage_write(
+        get_autorun_dir() / KUBECONFIG,
+        render_agent_kubeconfig(agent, list(contexts.values())),
+        [f"+ authenticates as {agent}, with the context {', '.join(contexts)}"],
+    )
+    file_changes.stage_write(
+        get_autorun_dir() / EXPORTS,
+        render_exports_script(get_autorun_dir()),
+        ["+ exports that kubeconfig to the tools' shells"],
+    )
+
+
+def _format_rerun_arguments(
+    agent: str, context_names: Iterable[str], options: argparse.Namespace
+) -> str:
+    """Returns the arguments with which `autorun` writes the same configuration again."""
+    arguments = [agent]
+    arguments += [
+        flag for flag in collect_kubectl_flags(options) if flag.startswith("--kubeconfig")
+    ]
+    arguments += [f"--context={name}" for name in context_names]
+    if options.namespace:
+        arguments.append(f"--namespace={options.namespace}")
+    if options.wrap_login:
+        arguments.append("--wrap-login")
+    return shlex.join(arguments)
+
+
+def _print_tool_coverage(terminal: Terminal) -> None:
+    for finding in check_coding_tools_use_agent_identity():
+        if finding.remedy:
+            terminal.print_line(style_yellow(finding.message), f" Remedy: {finding.remedy}")
+        else:
+            terminal.print_line(style_green(finding.message))
     terminal.print_line(
         style_dim(
             f"autorun prevents accidents, but is not a security boundary: an agent that clears its environment variables acts as you. See {AUTORUN_DOCS}"

@@ -233,8 +233,8 @@ def wrap_exec_plugins(
 def _check_kuberc_allows_plugins() -> None:
     """Raises CountersignError if kuberc restricts exec plugins.
 
-    An older kubectl ignores that policy, so the wrapper would pass its test now and break after a
-    kubectl upgrade.
+    A kubectl that does not know `credentialPluginPolicy` ignores it, so the wrapper would pass its
+    test now and break after a kubectl upgrade.
     """
     kuberc = (
         read_file_if_exists(Path(os.environ.get("KUBERC") or Path.home() / ".kube/kuberc")) or ""
@@ -298,51 +298,62 @@ def _verify_wrapper_authenticates_correctly(
 def unwrap_exec_plugins(
     file_changes: FileChangePlan, autorun_state: AutorunRecord, files: Sequence[str]
 ) -> None:
-    """Plan to restore each wrapped context's original user entry. Raises CountersignError."""
+    """Plans to restore each wrapped context's original user entry. Raises CountersignError.
+
+    It searches `files` and the kubeconfigs of the last `autorun`. A file that nobody has changed
+    since it was wrapped gets its saved text back, including comments. kubectl rewrites the others.
+    """
     files = [*autorun_state.kubeconfigs, *files]
-    edits = {
-        Path(name): autorun_state.edits.pop(name)
-        for name, edit in list(autorun_state.edits.items())
-        if not edit.values
-    }
-    if not any(
-        _WRAPPER_USER_PREFIX in (file_changes.read_planned_content(Path(file).resolve()) or "")
-        for file in files
-    ):
+    edits: dict[Path, RecordedEdit] = {}
+    for name, edit in list(autorun_state.edits.items()):
+        if not edit.values:  # Only the edits of the tools' settings have values.
+            edits[Path(name)] = autorun_state.edits.pop(name)
+    texts = (file_changes.read_planned_content(Path(file).resolve()) or "" for file in files)
+    if not any(_WRAPPER_USER_PREFIX in text for text in texts):
         return
-    own = PlannedKubeconfigs(file_changes, files)
-    wrappers = {
-        name: found
-        for name, (_, user) in own.index_entries_by_name("user").items()
-        if (found := _extract_original_kubeconfig_user(user))
-    }
-    used = {
-        get_string(each, "context", "user")
-        for config in own.files.values()
-        for each in get_list(config, "contexts")
-    }
-    for file, config in own.files.items():
-        summary = []
-        for each in get_list(config, "contexts"):
-            if (name := get_string(each, "context", "user")) in wrappers:
-                each["context"]["user"] = wrappers[name][0]
-                summary += [
-                    f"- context {each['name']}: user {name}",
-                    f"+ context {each['name']}: user {wrappers[name][0]}",
-                ]
-        for each in [each for each in get_list(config, "users") if each["name"] in wrappers]:
-            name, user = wrappers[each["name"]]
-            config["users"].remove(each)
-            summary.append(f"- user {each['name']}")
-            # Recreate the original kubeconfig user if somebody deleted it because it looked unused.
-            if each["name"] in used and name not in own.index_entries_by_name("user"):
-                config["users"].append({"name": name, "user": user})
-        if file in edits and edits[file].digest == hash_content(
-            file_changes.read_planned_content(file)
-        ):
+    kubeconfigs = PlannedKubeconfigs(file_changes, files)
+    for file, summary in _remove_wrapper_users(kubeconfigs).items():
+        digest = hash_content(file_changes.read_planned_content(file))
+        if file in edits and edits[file].digest == digest:
             file_changes.stage_write(file, edits[file].before, summary)
         elif summary:
-            own.stage_file(file, summary)
+            kubeconfigs.stage_file(file, summary)
+
+
+def _remove_wrapper_users(kubeconfigs: PlannedKubeconfigs) -> dict[Path, list[str]]:
+    """Points each wrapped context to its original user again, and removes the wrapper entries.
+
+    It edits `kubeconfigs.files` in place, and returns a summary of the changes for every file.
+    """
+    originals: dict[str, tuple[str, Json]] = {}  # by the name of the wrapper entry
+    for name, (_, user) in kubeconfigs.index_entries_by_name("user").items():
+        if original := _extract_original_kubeconfig_user(user):
+            originals[name] = original
+
+    summaries: dict[Path, list[str]] = {file: [] for file in kubeconfigs.files}
+    used_wrappers = set()
+    for file, config in kubeconfigs.files.items():
+        for context in get_list(config, "contexts"):
+            name = get_string(context, "context", "user")
+            if name not in originals:
+                continue
+            used_wrappers.add(name)
+            original_name, _ = originals[name]
+            context["context"]["user"] = original_name
+            summaries[file].append(f"- context {context['name']}: user {name}")
+            summaries[file].append(f"+ context {context['name']}: user {original_name}")
+
+    for file, config in kubeconfigs.files.items():
+        wrappers = [entry for entry in get_list(config, "users") if entry["name"] in originals]
+        for wrapper in wrappers:
+            config["users"].remove(wrapper)
+            summaries[file].append(f"- user {wrapper['name']}")
+            # Recreate the original kubeconfig user if somebody deleted it because it looked unused.
+            original_name, original_user = originals[wrapper["name"]]
+            is_deleted = original_name not in kubeconfigs.index_entries_by_name("user")
+            if is_deleted and wrapper["name"] in used_wrappers:
+                config["users"].append({"name": original_name, "user": original_user})
+    return summaries
 
 
 def find_exec_plugin_wrapper_problems(autorun_state: AutorunRecord) -> Iterator[str]:

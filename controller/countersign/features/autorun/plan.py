@@ -115,12 +115,15 @@ class FileChangePlan:
 
         In that order, no setting ever refers to a missing `autorun` file.
         """
+
+        def rank(file: Path) -> int:
+            if file.parent != get_autorun_dir():
+                return 1  # The user's files refer to those of `autorun`.
+            is_deleted = self._planned[file] is None
+            return 2 if is_deleted else 0
+
         files = [file for file, text in self._planned.items() if text != self._original[file]]
-        files.sort(
-            key=lambda file: (
-                0 if file.parent != get_autorun_dir() else 1 if self._planned[file] is None else -1
-            )
-        )
+        files.sort(key=rank)
         return {file: self._summaries[file] for file in files}
 
     def apply_changes(self) -> None:

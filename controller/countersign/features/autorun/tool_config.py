@@ -52,46 +52,44 @@ def remove_kubeconfig_from_tools(
     Raises CountersignError.
     """
     tools = {tool.file(): tool for tool in TOOLS}
-    for file in dict.fromkeys(
-        [
-            *tools,
-            *(
-                Path(name)
-                for name, edit in autorun_state.edits.items()
-                if edit.values and include_former_directories
-            ),
-        ]
-    ):
+    files = list(tools)
+    if include_former_directories:
+        # Only the edits of the tools' settings have values. The others are edits of kubeconfigs.
+        files += [Path(name) for name, edit in autorun_state.edits.items() if edit.values]
+    for file in dict.fromkeys(files):
         edit = autorun_state.edits.pop(str(file), RecordedEdit(None, ""))
         text = file_changes.read_planned_content(file) or ""
         if get_autorun_dir().name not in text:
             continue
         settings = ToolSettings(file, text)
+        restored = _find_values_to_restore(settings, edit, tools.get(file))
+        summary: list[str] = []
+        for keys, earlier in restored.items():
+            summary += _format_setting_diff(keys, settings.get(keys), earlier)
+        if edit.digest == hash_content(text):  # Nobody has changed the file since `autorun` did.
+            file_changes.stage_write(file, edit.before, summary)
+        else:
+            file_changes.stage_write(file, settings.with_values(restored).text, summary)
+
+
+def _find_values_to_restore(
+    settings: ToolSettings, edit: RecordedEdit, tool: CodingTool | None
+) -> dict[tuple[str, ...], str | None]:
+    """Returns the earlier value of each setting that still has the value that `autorun` sets.
+
+    The value None removes the setting. `tool` is None for a file in a former directory.
+    """
+    changes: dict[tuple[str, ...], tuple[str | None, str | None]] = {}
+    if tool is not None:
         # Also remove settings that autorun's record of its changes does not list: that record may
         # be lost, or the user may have copied an MCP server entry that contains the settings.
-        unrecorded = (
-            tools[file].build_required_settings_values(settings, get_autorun_dir())
-            if file in tools
-            else {}
-        )
-        values = {keys: (value, None) for keys, value in unrecorded.items()} | {
-            tuple(keys): (new, old) for keys, new, old in edit.values
-        }
-        back = {
-            keys: earlier
-            for keys, (value, earlier) in values.items()
-            if settings.get(keys) == value
-        }
-        diff_lines = [
-            line
-            for keys, earlier in back.items()
-            for line in _format_setting_diff(keys, settings.get(keys), earlier)
-        ]
-        file_changes.stage_write(
-            file,
-            edit.before if edit.digest == hash_content(text) else settings.with_values(back).text,
-            diff_lines,
-        )
+        for keys, value in tool.build_required_settings_values(settings, get_autorun_dir()).items():
+            changes[keys] = (value, None)
+    for keys, value, earlier in edit.values:
+        changes[tuple(keys)] = (value, earlier)
+    return {
+        keys: earlier for keys, (value, earlier) in changes.items() if settings.get(keys) == value
+    }
 
 
 def _format_setting_diff(keys: tuple[str, ...], old: str | None, new: str | None) -> Iterator[str]:

@@ -4,7 +4,7 @@ It reads their settings and tests the agent's credentials, but starts no tool.
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -54,47 +54,57 @@ def check_coding_tools_use_agent_identity() -> Iterator[ToolCoverage]:
     """Yield findings for the coding tools that have a settings directory for this user."""
     try:
         record = load_saved_autorun_state()
-        broken, spoiled = (
-            list(find_exec_plugin_wrapper_problems(record)),
-            list(_check_agent_kubeconfig(record)),
-        )
+        wrapper_problems = list(find_exec_plugin_wrapper_problems(record))
+        kubeconfig_problems = list(_check_agent_kubeconfig(record))
     except CountersignError as error:
         yield ToolCoverage(str(error), AUTORUN_DOCS)
         return
-    yield from (ToolCoverage(fault, _format_rerun_command(record)) for fault in (*broken, *spoiled))
-    is_wrapped = bool(record.wrapped) and not broken
-    others, trial = list_other_installed_tools(), cache(probe_kubeconfig_username)
+    for problem in (*wrapper_problems, *kubeconfig_problems):
+        yield ToolCoverage(problem, _format_rerun_command(record))
+    is_wrapped = bool(record.wrapped) and not wrapper_problems
+    other_tools = list_other_installed_tools()
+    probe_username = cache(probe_kubeconfig_username)
     for tool in TOOLS:
-        if tool is GEMINI and is_wrapped and tool.file().parent.is_dir():
+        if not tool.file().parent.is_dir():
+            continue
+        if tool is GEMINI and is_wrapped:
             # With the credential plugin wrapped, Gemini is recognised as an agent by the
             # environment variable that it sets, even where autorun's setting has no effect.
-            others.append(tool.name)
+            other_tools.append(tool.name)
             yield from _check_gemini_mcp_servers(record)
-        elif tool.file().parent.is_dir() and not spoiled:
+        elif not kubeconfig_problems:
             try:
-                yield _check_tool_authenticates_as_agent(tool, record, trial)
+                yield _check_tool_authenticates_as_agent(tool, record, probe_username)
             except CountersignError as error:
                 yield ToolCoverage(
                     f"{tool.name}: not covered. {error}", _format_rerun_command(record)
                 )
+    yield from _report_other_tools(other_tools, record, is_wrapped=is_wrapped)
+
+
+def _report_other_tools(
+    names: Sequence[str], autorun_state: AutorunRecord, *, is_wrapped: bool
+) -> Iterator[ToolCoverage]:
+    """Yields findings for the tools that rely on `--wrap-login` instead of a setting.
+
+    `is_wrapped` means that a credential plugin is wrapped, and that the wrapper has no problems.
+    """
     if is_wrapped:
         yield ToolCoverage(
-            f"{', '.join(others) or 'Other tools'}: your credential plugin is wrapped in context {', '.join(record.wrapped)}. "
+            f"{', '.join(names) or 'Other tools'}: your credential plugin is wrapped in context {', '.join(autorun_state.wrapped)}. "
             "Their commands and MCP servers were not tested. To check, have each run `kubectl auth whoami`: it must show the agent."
         )
-        if record.unwrapped:
+        if autorun_state.unwrapped:
             yield ToolCoverage(
-                f"Those tools still use your credentials in context {', '.join(record.unwrapped)}.",
+                f"Those tools still use your credentials in context {', '.join(autorun_state.unwrapped)}.",
                 f"{AUTORUN_DOCS}#cover-other-tools",
             )
-    elif others:
-        remedy = (
-            _format_rerun_command(record)
-            if record.wrapped
-            else f"{_format_rerun_command(record)} --wrap-login (read first: {AUTORUN_DOCS}#cover-other-tools)"
-        )
+    elif names:
+        remedy = _format_rerun_command(autorun_state)
+        if not autorun_state.wrapped:
+            remedy += f" --wrap-login (read first: {AUTORUN_DOCS}#cover-other-tools)"
         yield ToolCoverage(
-            f"{', '.join(others)}: not covered. Commands started from there use your credentials, not the agent's.",
+            f"{', '.join(names)}: not covered. Commands started from there use your credentials, not the agent's.",
             remedy,
         )
 
