@@ -156,8 +156,8 @@ def run_with_cloud_credentials(
     intent = None if account.unsigned else read_intent()
     tokens = CloudTokenRefresher(cluster, account, folder, terminal)
     tokens.write_token_request({ANNOTATION_INTENT: intent.annotation} if intent else {})
-    # Older webhook versions hash a cloud access request without its `scope` field, so accept the
-    # hash both with and without it.
+    # The webhook may be of a release whose intents have no `scope` field. It hashes the request
+    # without that field, so accept the hash both with and without it.
     forms = [intent, replace(intent, scope={})] if intent else []
     request = tokens.request_first_token(
         [

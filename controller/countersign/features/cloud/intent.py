@@ -98,8 +98,9 @@ def derive_what_command_will_do(command: Sequence[str], environment: Mapping[str
         selected = scope.get("workspace", "default")
         scope["workspace"] = f"{selected} (selected in the folder; the plan's own cannot be read)"
     plan = summarize_plan(document)
-    # Hash the command's scope (such as the Terraform workspace) into the plan's digest. An older
-    # webhook ignores the `scope` field, but the approval still covers the digest.
+    # Hash the command's scope (such as the Terraform workspace) into the plan's digest. The webhook
+    # may be of a release whose intents have no `scope` field. It ignores that field, but the
+    # approval still covers the digest.
     return Intent(
         replace(plan, digest=hash_canonical_json([plan.digest, scope])),
         scope=_sanitize_values_for_signing(scope),
@@ -199,15 +200,16 @@ def summarize_plan(document: JsonObject) -> TerraformPlanSummary:
 
     Within each action, resource types that usually hold data come first.
     """
-    changes = [
-        (
-            ACTIONS.index(action),
-            not _STATEFUL_RESOURCE_TYPE.search(get_string(each, "type")),
-            get_string(each, "address") + " (deposed)" * ("deposed" in each),
-        )
-        for each in get_list(document, "resource_changes")
-        if (action := _classify_plan_action(set(get_list(each, "change", "actions"))))
-    ]
+    changes = []
+    for resource in get_list(document, "resource_changes"):
+        action = _classify_plan_action(set(get_list(resource, "change", "actions")))
+        if action is None:
+            continue
+        is_stateless = not _STATEFUL_RESOURCE_TYPE.search(get_string(resource, "type"))
+        address = get_string(resource, "address")
+        if "deposed" in resource:
+            address += " (deposed)"
+        changes.append((ACTIONS.index(action), is_stateless, address))
     invocations = [
         (ACTIONS.index("invoke"), True, get_string(each, "address"))
         for each in get_list(document, "action_invocations")
