@@ -122,61 +122,82 @@ class RequestNotificationReconciler:
     def _queue_notification(
         self, request: ChangeRequest, snapshot: Snapshot, recipients: Recipients, now: datetime
     ) -> None:
-        """Queues one notification for each stage of a request.
+        """Queues the notification for the request's current stage, unless it was already sent.
 
-        It goes to reviewers, and after the decision also to the requester and the sponsors.
+        A *stage* is an outcome that people are notified of, such as Pending or Approved.
         """
         name = request.meta.name
         status = self._statuses.get_cached_status("changerequests", name, request.meta.uid)
-        stage, before, pending = (
-            _get_outcome_to_notify(request, status),
-            _get_last_notified_outcome(status),
-            self._pending.get(name),
-        )
-        if not stage or stage == before:
+        stage = _get_outcome_to_notify(request, status)
+        notified_stage = _get_last_notified_outcome(status)
+        queued = self._pending.get(name)
+        if not stage or stage == notified_stage:
             return
-        if not before and pending is None and not _is_pending_or_just_decided(status, now):
+        if not notified_stage and queued is None and not _is_pending_or_just_decided(status, now):
             # Skip the work below early, since a newly elected leader goes through every change
             # request in the cluster.
             return
-        page = snapshot.web_ui.host if snapshot.web_ui else ""
-        waits = stage == Outcome.PENDING
-        able, confirmer = _select_reviewers_to_notify(request, snapshot, now, is_pending=waits)
-        if confirmer and waits and now - (request.meta.created or now) < _CONFIRMATION_GRACE:
-            self._changed.add(name)  # check this change request again in the next reconcile
-            return
-        notification = (
-            build_unconfirmed_change_notification(request, page)
-            if confirmer and waits
-            else build_request_notification(request, status, self._reasons.get(name, ""), now, page)
+
+        host = snapshot.web_ui.host if snapshot.web_ui else ""
+        is_pending = stage == Outcome.PENDING
+        reviewers, can_confirm_alone = _select_reviewers_to_notify(
+            request, snapshot, now, is_pending=is_pending
         )
-        if pending is not None and pending.stage == stage:
+        if is_pending and can_confirm_alone:
+            created = request.meta.created or now
+            if now - created < _CONFIRMATION_GRACE:
+                self._changed.add(name)  # check this change request again in the next reconcile
+                return
+            notification = build_unconfirmed_change_notification(request, host)
+        else:
+            reason = self._reasons.get(name, "")
+            notification = build_request_notification(request, status, reason, now, host)
+
+        if queued is not None and queued.stage == stage:
             # Update the queued notification, since the agent may have added its reason to the
             # change request.
-            pending.delivery.notification = notification
+            queued.delivery.notification = notification
             return
-        was_notified = bool(before) or (
-            pending is not None and not self._outbox.cancel_delivery(pending.delivery)
-        )
+        was_notified = bool(notified_stage)
+        if not was_notified and queued is not None:
+            # The queued notification is out of date. If it is too late to cancel it, people know of
+            # the request, and must learn how it ended.
+            was_notified = not self._outbox.cancel_delivery(queued.delivery)
         if not (was_notified or _is_pending_or_just_decided(status, now)):
             self._pending.pop(name, None)
             return
-        addresses = {
-            address for reviewer in able for address in recipients.find_reviewer_addresses(reviewer)
-        }
-        if not waits:
-            addresses |= recipients.find_user_addresses(
-                [request.requester.username, *request.requester.sponsors],
-                snapshot.reviewers.values(),
-            )
-        without = tuple(
-            reviewer.meta.name
-            for reviewer in able
-            if waits and not recipients.find_reviewer_addresses(reviewer)
+
+        addresses, without_address = _find_addresses(
+            request, reviewers, snapshot, recipients, is_pending=is_pending
         )
-        self._pending[name] = _PendingNotification(
-            stage, self._outbox.enqueue(f"request {name}", notification, addresses, now), without
-        )
+        delivery = self._outbox.enqueue(f"request {name}", notification, addresses, now)
+        self._pending[name] = _PendingNotification(stage, delivery, without_address)
+
+
+def _find_addresses(
+    request: ChangeRequest,
+    reviewers: Sequence[Reviewer],
+    snapshot: Snapshot,
+    recipients: Recipients,
+    *,
+    is_pending: bool,
+) -> tuple[set[Address], tuple[str, ...]]:
+    """Returns the addresses to notify and, for a pending request, the reviewers who have none.
+
+    A pending request goes only to the reviewers. Its outcome also goes to the requester and the
+    sponsors.
+    """
+    addresses: set[Address] = set()
+    without_address = []
+    for reviewer in reviewers:
+        reviewer_addresses = recipients.find_reviewer_addresses(reviewer)
+        addresses |= reviewer_addresses
+        if is_pending and not reviewer_addresses:
+            without_address.append(reviewer.meta.name)
+    if not is_pending:
+        usernames = [request.requester.username, *request.requester.sponsors]
+        addresses |= recipients.find_user_addresses(usernames, snapshot.reviewers.values())
+    return addresses, tuple(without_address)
 
 
 def _select_reviewers_to_notify(
@@ -219,7 +240,8 @@ def _get_outcome_to_notify(request: ChangeRequest, status: JsonObject) -> str:
     """The outcome to notify people of, or "" if the operator has not processed the request yet.
 
     Only an executed deletion gets a notification of its own, which says how to undo it. One without
-    `status.review` gets none, since it may have ended days ago, before an upgrade.
+    `status.review` gets none: an operator that did not write that field may have ended it days ago,
+    and an upgrade must not announce it again.
     """
     progress = read_change_request_progress(status)
     outcome = progress.outcome or ""

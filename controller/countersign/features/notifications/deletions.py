@@ -98,23 +98,42 @@ class DeletionNotificationReconciler:
         cluster: str,
         now: datetime,
     ) -> None:
-        attempts = self._finder.list_attempts()
+        """Queues one message for each address that has not been notified of some accident yet.
+
+        An address gets at most one message in `MIN_INTERVAL`, and none about deletions that were
+        attempted before the address was added. `addresses` is keyed by the digest of the URL.
+        """
+        attempted_at = self._finder.list_attempts()
+        await self._confirm_new_deletions(progress, attempted_at)
+        for digest, (added_at, notified_round, notified_at) in progress.addresses.items():
+            if digest in self._queued:
+                continue
+            if notified_at and now - notified_at < MIN_INTERVAL:
+                continue
+            new_keys = {
+                key
+                for key, round_number in progress.rounds.items()
+                if round_number > notified_round and attempted_at[key] >= added_at
+            }
+            if not new_keys:
+                continue
+            if accidents := self._finder.describe_accidents(new_keys):
+                notification = build_accidents_notification(accidents, cluster)
+                delivery = self._outbox.enqueue(digest, notification, [addresses[digest]], now)
+                self._queued[digest] = (delivery, progress.last_round)
+
+    async def _confirm_new_deletions(
+        self, progress: DeletionProgress, attempted_at: Mapping[str, datetime]
+    ) -> None:
+        """Adds the objects that a live read shows to be gone to `progress`, as a new round.
+
+        An approved deletion gets the round `NO_ACCIDENT`, which is never announced. Deletions that
+        the history no longer has, or that are older than every address, are forgotten.
+        """
         earliest = min(address.since for address in progress.addresses.values())
-        keys = {key for key, at in attempts.items() if at >= earliest}
+        keys = {key for key, at in attempted_at.items() if at >= earliest}
         progress.rounds = {key: number for key, number in progress.rounds.items() if key in keys}
         if confirmed := await self._finder.confirm_deletions(keys - progress.rounds.keys()):
             progress.last_round += 1
             for key, is_accident in confirmed.items():
                 progress.rounds[key] = progress.last_round if is_accident else NO_ACCIDENT
-        for digest, (since, told_round, told_at) in progress.addresses.items():
-            if digest in self._queued or (told_at and now - told_at < MIN_INTERVAL):
-                continue
-            untold = {
-                key
-                for key, number in progress.rounds.items()
-                if number > told_round and attempts[key] >= since
-            }
-            if untold and (accidents := self._finder.describe_accidents(untold)):
-                notification = build_accidents_notification(accidents, cluster)
-                delivery = self._outbox.enqueue(digest, notification, [addresses[digest]], now)
-                self._queued[digest] = (delivery, progress.last_round)

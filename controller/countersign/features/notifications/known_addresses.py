@@ -1,8 +1,10 @@
 """Persists the addresses that receive notifications about change requests.
 
 Otherwise somebody could remove an address and restart the operator, and the reviewer would never be
-notified of the removal. An annotation holds the progress of deletions.py, since earlier versions
-would take any further key of the Secret for an address.
+notified of the removal.
+
+The progress of deletions.py is in an annotation, and not under a reserved key of the Secret. After
+a rollback, an operator that announces no deletions would take that key for a recipient's name.
 """
 
 import base64

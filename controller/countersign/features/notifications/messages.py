@@ -192,7 +192,8 @@ def combine_notifications(notifications: Sequence[Notification]) -> Notification
         return notifications[0]
     ordered = sorted(notifications, key=lambda each: (not each.needs_action, not each.is_warning))
     parts = [f"{each.title}\n{each.text}" for each in ordered[:_MAX_BATCH_SHOWN]]
-    if sum(each.needs_action for each in notifications) > 1:
+    needing_action = [notification for notification in notifications if notification.needs_action]
+    if len(needing_action) > 1:
         parts.insert(0, "To review related requests together: kubectl countersign")
     if len(notifications) > _MAX_BATCH_SHOWN:
         parts.append(
@@ -240,7 +241,7 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
     listed = _join_truncated(["".join(line) for line in changes.lines])
     return [
         describe_environments(request),
-        make_titled_fact("Approvals", SHARED_AGENT_NOTE * request.is_from_shared_agent),
+        make_titled_fact("Approvals", SHARED_AGENT_NOTE if request.is_from_shared_agent else ""),
         describe_missing_approvals(request),
         *(Fact(WARNING, [each.line]) for each in list_warnings(request, now)),
         describe_whether_target_is_in_use(request, now),

@@ -80,12 +80,12 @@ class Outbox:
         self._threads = threads
         self._metrics = metrics
         self._deliveries: dict[str, Delivery] = {}
-        self._lines: dict[str, _UrlSendState] = {}
+        self._send_states: dict[str, _UrlSendState] = {}
 
     @property
     def failing_urls(self) -> frozenset[str]:
         """The URLs whose last delivery failed, including deliveries that were given up."""
-        return frozenset(url for url, line in self._lines.items() if line.failures)
+        return frozenset(url for url, state in self._send_states.items() if state.failures)
 
     def enqueue(
         self, topic: str, notification: Notification, addresses: Iterable[Address], now: datetime
@@ -100,7 +100,7 @@ class Outbox:
         Returns False, and cancels nothing, if it has already reached an address or is being sent.
         """
         if delivery.reached or any(
-            line.sending and delivery in line.batch for line in self._lines.values()
+            state.sending and delivery in state.batch for state in self._send_states.values()
         ):
             return False
         delivery.pending.clear()
@@ -111,35 +111,42 @@ class Outbox:
 
         Call it every few seconds.
         """
-        for url, line in self._lines.items():
-            if line.sending is not None and line.sending.done():
-                self._process_send_result(url, line, line.sending, now)
-        batches: defaultdict[str, list[Delivery]] = defaultdict(list)
-        # Iterate in reverse, so that a batch begins with the newest notification.
-        for topic, delivery in reversed(list(self._deliveries.items())):
+        for url, state in self._send_states.items():
+            if state.sending is not None and state.sending.done():
+                self._process_send_result(url, state, state.sending, now)
+        self._drop_finished_deliveries(now)
+        batches = self._group_deliveries_by_url()
+        # Forget the URLs that are idle, are not pausing between messages, and have not failed.
+        self._send_states = {
+            url: state
+            for url, state in self._send_states.items()
+            if url in batches or state.sending or state.next_send_at > now or state.failures
+        }
+        for url, batch in batches.items():
+            state = self._send_states.setdefault(url, _UrlSendState(next_send_at=now))
+            first_queued_at = min(delivery.queued_at for delivery in batch)
+            due_at = max(state.next_send_at, first_queued_at + BATCH_WINDOW)
+            if state.sending is None and now >= due_at:
+                state.batch = batch
+                message = combine_notifications([delivery.notification for delivery in batch])
+                state.sending = self._threads.submit(self._post.send, url, message)
+
+    def _drop_finished_deliveries(self, now: datetime) -> None:
+        """Gives up deliveries after `RETRY_PERIOD`, and drops those without a pending address."""
+        for topic, delivery in list(self._deliveries.items()):
             if now - delivery.queued_at >= RETRY_PERIOD:
                 delivery.failed |= delivery.pending
                 delivery.pending.clear()
             if not delivery.pending:
                 del self._deliveries[topic]
+
+    def _group_deliveries_by_url(self) -> dict[str, list[Delivery]]:
+        batches: defaultdict[str, list[Delivery]] = defaultdict(list)
+        # Iterate in reverse, so that a batch begins with the newest notification.
+        for delivery in reversed(self._deliveries.values()):
             for url in {address.url for address in delivery.pending}:
                 batches[url].append(delivery)
-        self._lines = {
-            url: line
-            for url, line in self._lines.items()
-            if url in batches or line.sending or line.next_send_at > now or line.failures
-        }
-        for url, batch in batches.items():
-            line = self._lines.setdefault(url, _UrlSendState(next_send_at=now))
-            if line.sending is None and now >= max(
-                line.next_send_at, min(each.queued_at for each in batch) + BATCH_WINDOW
-            ):
-                line.batch = batch
-                line.sending = self._threads.submit(
-                    self._post.send,
-                    url,
-                    combine_notifications([each.notification for each in batch]),
-                )
+        return batches
 
     def _process_send_result(
         self, url: str, send_state: _UrlSendState, send_future: "Future[str]", now: datetime

@@ -8,10 +8,11 @@ anything.
 
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Approval
 from countersign.api.v1alpha1.approval import parse_approval
 from countersign.decision.quorum import count_approvals
 from countersign.decision.snapshot import Snapshot
@@ -62,36 +63,21 @@ class ApprovalNotificationReconciler:
 
         It tries all Approvals, and then raises the last ApiError, if there was one.
         """
-        now, new = self._clock.now(), self._new
+        now = self._clock.now()
+        new = self._new
         self._new = {}
         failed: ApiError | None = None
-        for name, request in new.items():
-            approval = next(
-                (each for each in snapshot.approvals.get(request, ()) if each.meta.name == name),
-                None,
-            )
-            if (
-                approval is None
-                or request not in snapshot.requests
-                or now - (approval.meta.created or now) > _MAX_APPROVAL_AGE
-            ):
+        for name, request_name in new.items():
+            approval = _find_approval_to_report(name, request_name, snapshot, now)
+            if approval is None:
                 continue
-            if approval.verdict is ReviewerVerdict.REJECT:
-                # The webhook may not have seen it, so anybody may have written the reviewer's name.
-                tally = count_approvals(snapshot.requests[request], snapshot, now=now)
-                if approval is not tally.rejection:
-                    continue
             reviewer = snapshot.reviewers.get(approval.reviewer)
-            if addresses := self._get_recipients().find_user_addresses(
-                [approval.reviewer, *(reviewer.usernames if reviewer else ())], ()
-            ):
-                page = snapshot.web_ui.host if snapshot.web_ui else ""
-                self._outbox.enqueue(
-                    f"approval {name}",
-                    build_key_was_used_notification(approval, snapshot.requests[request], page),
-                    addresses,
-                    now,
-                )
+            usernames = [approval.reviewer, *(reviewer.usernames if reviewer else ())]
+            if addresses := self._get_recipients().find_user_addresses(usernames, ()):
+                request = snapshot.requests[request_name]
+                host = snapshot.web_ui.host if snapshot.web_ui else ""
+                notification = build_key_was_used_notification(approval, request, host)
+                self._outbox.enqueue(f"approval {name}", notification, addresses, now)
             if reviewer is not None:
                 fields = {"lastSigned": render_time(approval.meta.created or now)}
                 try:
@@ -102,3 +88,26 @@ class ApprovalNotificationReconciler:
                     failed = error
         if failed is not None:
             raise failed
+
+
+def _find_approval_to_report(
+    name: str, request_name: str, snapshot: Snapshot, now: datetime
+) -> Approval | None:
+    """Returns the Approval with this name, or None if its reviewer should not be notified.
+
+    That is so if it or its request is gone, if it is too old, or if it is a rejection other than
+    the one that counts.
+    """
+    approvals = snapshot.approvals.get(request_name, ())
+    approval = next((approval for approval in approvals if approval.meta.name == name), None)
+    if approval is None or request_name not in snapshot.requests:
+        return None
+    created = approval.meta.created or now
+    if now - created > _MAX_APPROVAL_AGE:
+        return None
+    if approval.verdict is ReviewerVerdict.REJECT:
+        # The webhook may not have seen it, so anybody may have written the reviewer's name.
+        tally = count_approvals(snapshot.requests[request_name], snapshot, now=now)
+        if approval is not tally.rejection:
+            return None
+    return approval
