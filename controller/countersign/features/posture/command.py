@@ -7,11 +7,12 @@ findings, which include other authorizers.
 """
 
 import sys
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from countersign.api.types import Profile
+from countersign.api.types import AgentIdentity, Profile
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.api.views import read_environment
 from countersign.cli.arguments import build_command_parser, build_kubectl
@@ -30,7 +31,7 @@ from countersign.rbac.assess import (
     PostureContext,
     find_bypasses_open_to_agent,
 )
-from countersign.rbac.evaluate import Rbac
+from countersign.rbac.evaluate import Binding, Rbac
 from countersign.rbac.objects import parse_binding, parse_role
 
 _KINDS: Final = (
@@ -120,55 +121,53 @@ def assess_agents_for_rbac_bypasses(
     Raises ValueError if a required kind is missing, and MalformedObjectError if one of our custom
     resources is malformed.
     """
-    found: dict[str, list[Any]] = {}
-    for each in get_list(exported_objects, "items"):
-        found.setdefault(get_string(each, "kind"), []).append(each)
-    if missing := [kind for kind in required_kinds if kind not in found]:
+    by_kind: defaultdict[str, list[Any]] = defaultdict(list)
+    for document in get_list(exported_objects, "items"):
+        by_kind[get_string(document, "kind")].append(document)
+    if missing := [kind for kind in required_kinds if not by_kind[kind]]:
         raise ValueError(
             f"The input contains no {' and no '.join(missing)}. Export it with: kubectl get {_KINDS} --all-namespaces -o json"
         )
-
-    def collect_names_of_kind(kind: str) -> set[str]:
-        return {get_name(each) for each in found.get(kind, ())}
-
     identities = sorted(
-        map(parse_agent_identity, found.get(_AGENT_KIND, ())),
-        key=lambda identity: identity.meta.name,
+        map(parse_agent_identity, by_kind[_AGENT_KIND]), key=lambda identity: identity.meta.name
     )
-    bindings = [
-        parse_binding(each)
-        for kind in ("ClusterRoleBinding", "RoleBinding")
-        for each in found.get(kind, ())
-    ]
-    namespaces = [
-        user.split(":")[2]
-        for binding in bindings
-        if binding.name == _OPERATOR_BINDING and not binding.namespace
-        for user in binding.users
-    ]
-    terms = PostureContext(
-        our_namespace=namespaces[0] if namespaces else "countersign",
-        profile=Profile.HARDENED
-        if HARDENED in collect_names_of_kind("ValidatingAdmissionPolicyBinding")
-        else Profile.STANDARD,
-        enforced=any(
-            not read_environment(each).is_audit for each in found.get("ProtectedEnvironment", ())
-        ),
-        jailed=frozenset(
-            identity.meta.name
-            for identity in identities
-            if JAIL in collect_names_of_kind("FlowSchema")
-            and can_flow_schema_throttle_agent(identity)
-        ),
-    )
-    rbac = Rbac(
-        dict(parse_role(each) for kind in ("ClusterRole", "Role") for each in found.get(kind, ())),
-        bindings,
-    )
+    bindings = list(map(parse_binding, by_kind["ClusterRoleBinding"] + by_kind["RoleBinding"]))
+    context = _infer_posture_context(by_kind, identities, bindings)
+    roles = dict(map(parse_role, by_kind["ClusterRole"] + by_kind["Role"]))
+    rbac = Rbac(roles, bindings)
     return {
-        identity.meta.name: find_bypasses_open_to_agent(identity, rbac, terms)
+        identity.meta.name: find_bypasses_open_to_agent(identity, rbac, context)
         for identity in identities
     }
+
+
+def _infer_posture_context(
+    by_kind: Mapping[str, Sequence[JsonObject]],
+    identities: Sequence[AgentIdentity],
+    bindings: Sequence[Binding],
+) -> PostureContext:
+    """Infers from the exported objects how Countersign is installed and configured."""
+    # The operator is bound as `system:serviceaccount:NAMESPACE:NAME`.
+    operator_namespaces = []
+    for binding in bindings:
+        if binding.name == _OPERATOR_BINDING and not binding.namespace:
+            operator_namespaces += [user.split(":")[2] for user in binding.users]
+    is_hardened = HARDENED in map(get_name, by_kind.get("ValidatingAdmissionPolicyBinding", ()))
+    environments = map(read_environment, by_kind.get("ProtectedEnvironment", ()))
+    is_enforced = any(not environment.is_audit for environment in environments)
+    throttled = []
+    if JAIL in map(get_name, by_kind.get("FlowSchema", ())):
+        throttled = [
+            identity.meta.name
+            for identity in identities
+            if can_flow_schema_throttle_agent(identity)
+        ]
+    return PostureContext(
+        our_namespace=operator_namespaces[0] if operator_namespaces else "countersign",
+        profile=Profile.HARDENED if is_hardened else Profile.STANDARD,
+        enforced=is_enforced,
+        jailed=frozenset(throttled),
+    )
 
 
 def _read_json_file(file: str) -> JsonObject:
