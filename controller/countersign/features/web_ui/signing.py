@@ -169,7 +169,8 @@ class ApprovalSubmitter:
         if not faults:
             return message
         name, fault = next(iter(faults.items()))
-        return f"Your review was recorded for {len(accepted)} of {len(names)} requests. {message} Not recorded: {name}{', and others' * (len(faults) > 1)}. {fault}"
+        others = ", and others" if len(faults) > 1 else ""
+        return f"Your review was recorded for {len(accepted)} of {len(names)} requests. {message} Not recorded: {name}{others}. {fault}"
 
     async def _create_approval(
         self,

@@ -152,54 +152,51 @@ class PageRenderer:
     def render_change_request_page(
         self, viewer: str, change_requests: Sequence[JsonObject]
     ) -> Response:
-        """One request, or a batch. Raises CountersignError if a statement is forged."""
-        now, requests = self._clock.now(), list(map(parse_change_request_view, change_requests))
-        first, outcomes = requests[0], {each.outcome for each in requests}
-        has_approved = all(viewer in each.approvers for each in requests)
-        is_eligible = bool(viewer) and all(each.is_eligible(viewer) for each in requests)
-        is_own = all(each.awaits_self_confirmation_by(viewer) for each in requests)
-        can_sign = is_eligible and any(
-            not key.confirms for key in self._cache.list_valid_passkeys(now, viewer)
-        )
-        verdicts = {
-            ReviewerVerdict.REJECT: can_sign and outcomes & {Outcome.PENDING, Outcome.APPROVED},
-            ReviewerVerdict.APPROVE: can_sign and Outcome.PENDING in outcomes and not has_approved,
-            ReviewerVerdict.CONFIRM: is_own and Outcome.PENDING in outcomes,
-        }
+        """Renders the page on which the viewer reviews one request, or a batch.
+
+        Raises CountersignError if a statement is forged.
+        """
+        now = self._clock.now()
+        requests = list(map(parse_change_request_view, change_requests))
+        first = requests[0]
+        is_batch = len(requests) > 1
+        outcomes = {request.outcome for request in requests}
         is_pending = outcomes == {Outcome.PENDING}
-        parts: dict[str, Any]
-        if requests[1:]:
-            batch = describe_batch(requests, now)
-            routine = {each.name for each in requests if is_low_risk(each, now)}
+        has_approved = all(viewer in request.approvers for request in requests)
+        is_eligible = bool(viewer) and all(request.is_eligible(viewer) for request in requests)
+        can_review = is_eligible and self._has_reviewing_passkey(viewer, now)
+        verdicts = _list_offered_verdicts(
+            viewer, requests, can_review=can_review, has_approved=has_approved
+        )
+        if is_batch:
             template = "batch.html"
-            parts = {"title": batch.title, "batch": batch, "routine": routine}
+            values = _build_batch_template_values(requests, now)
         else:
-            template, parts = "request.html", self._build_request_template_values(first, now)
+            template = "request.html"
+            values = self._build_request_template_values(first, now)
         return self.render_template(
             template,
-            **parts,
+            **values,
             me=viewer,
-            names=[each.name for each in requests],
+            names=[request.name for request in requests],
             names_to_type={
-                each.name
-                for each in requests
-                if _must_reviewer_type_target_name(each, now, in_batch=len(requests) > 1)
+                request.name
+                for request in requests
+                if _must_reviewer_type_target_name(request, now, in_batch=is_batch)
             },
             version=first.resource_version,
             text=build_text_to_sign(change_requests),
-            challenges={
-                verdict.value: b64encode(
-                    build_webauthn_challenge_for_verdict(change_requests, verdict)
-                ).decode("ascii")
-                for verdict, is_offered in verdicts.items()
-                if is_offered
-            },
+            challenges=_encode_challenges(change_requests, verdicts),
             message="" if is_pending and not has_approved else format_status_message(first),
             has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
             remaining=join_truncated(first.remaining_reviewers),
             is_pending=is_pending,
         )
+
+    def _has_reviewing_passkey(self, viewer: str, now: datetime) -> bool:
+        """Whether the viewer has a valid passkey that does not only confirm their own changes."""
+        return any(not passkey.confirms for passkey in self._cache.list_valid_passkeys(now, viewer))
 
     def _build_request_template_values(self, request: RequestView, now: datetime) -> dict[str, Any]:
         others = self._cache.list_requests_by_user(request.requester.username, request.name)
@@ -245,6 +242,39 @@ class PageRenderer:
             step=_MAX_ROWS,
             deadline=partial(format_undo_deadline, now=self._clock.now()),
         )
+
+
+def _list_offered_verdicts(
+    viewer: str, requests: Sequence[RequestView], *, can_review: bool, has_approved: bool
+) -> list[ReviewerVerdict]:
+    """Returns the verdicts for which the page has a button, in the order of the buttons."""
+    outcomes = {request.outcome for request in requests}
+    is_any_pending = Outcome.PENDING in outcomes
+    verdicts = []
+    if can_review and (is_any_pending or Outcome.APPROVED in outcomes):
+        verdicts.append(ReviewerVerdict.REJECT)
+    if can_review and is_any_pending and not has_approved:
+        verdicts.append(ReviewerVerdict.APPROVE)
+    if is_any_pending and all(request.awaits_self_confirmation_by(viewer) for request in requests):
+        verdicts.append(ReviewerVerdict.CONFIRM)
+    return verdicts
+
+
+def _encode_challenges(
+    change_requests: Sequence[JsonObject], verdicts: Sequence[ReviewerVerdict]
+) -> dict[str, str]:
+    """Returns what the passkey signs for each verdict, in base64."""
+    challenges = {}
+    for verdict in verdicts:
+        challenge = build_webauthn_challenge_for_verdict(change_requests, verdict)
+        challenges[verdict.value] = b64encode(challenge).decode("ascii")
+    return challenges
+
+
+def _build_batch_template_values(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
+    batch = describe_batch(requests, now)
+    routine = {request.name for request in requests if is_low_risk(request, now)}
+    return {"title": batch.title, "batch": batch, "routine": routine}
 
 
 def _describe_state_for_viewer(request: RequestSummary, viewer: str) -> str:
