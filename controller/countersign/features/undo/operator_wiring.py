@@ -16,11 +16,11 @@ from countersign.features.undo.history.label_writes import RecordedLabelWrites
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
 from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
+from countersign.features.undo.volumes.advance_deleted_pvcs import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.inventory import LossReportReconciler
 from countersign.features.undo.volumes.reconciler import HistoryHooks, RetentionReconciler
-from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension

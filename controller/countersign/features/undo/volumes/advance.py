@@ -24,6 +24,7 @@ from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.retained_volumes import Volume
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
+from countersign.features.undo.volumes.advance_deleted_pvcs import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.advance_plan import (
     differ_only_in_copies,
     plan_bound_volume,
@@ -34,7 +35,6 @@ from countersign.features.undo.volumes.advance_plan import (
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.reclaim import ReclaimReason, plan_reclaim, reclaim
-from countersign.features.undo.volumes.released import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.resets import ResetTracker
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Clock, ConflictError

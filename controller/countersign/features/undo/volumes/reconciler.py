@@ -29,7 +29,7 @@ from countersign.features.undo.volumes.copy_updates import CopyUpdateReconciler
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
-from countersign.features.undo.volumes.release import IN_FLIGHT, VolumeReleaseReconciler
+from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, VolumeReleaseReconciler
 from countersign.features.undo.volumes.status import (
     describe_loss_if_history_unwritable,
     describe_objects_saved_in_history,
