@@ -31,7 +31,7 @@ def add_undo_to_operator(
     context: OperatorContext, admission_compiler: AdmissionCompiler
 ) -> OperatorExtension:
     settings = context.settings
-    objects = RetentionStore(
+    retention_store = RetentionStore(
         context.api,
         context.watches,
         namespace=settings.namespace,
@@ -41,7 +41,7 @@ def add_undo_to_operator(
         context.api,
         context.clock,
         context.watches,
-        objects,
+        retention_store,
         context.metrics,
         namespace=settings.namespace,
         limits=HistoryLimits(settings.history_mib * 2**20, settings.history_max_entries),
@@ -51,7 +51,7 @@ def add_undo_to_operator(
         context.api,
         context.clock,
         context.watches,
-        objects,
+        retention_store,
         get_cluster_config=lambda: admission_compiler.cluster_config,
         wake=context.woken.set,
         deleted_at=pruner.get_deletion_time,
@@ -69,7 +69,7 @@ def add_undo_to_operator(
     losses = LossReportReconciler(
         context.clock,
         context.statuses,
-        objects,
+        retention_store,
         entries=pruner.fetch_namespace_history_entries,
         failed_at=lambda: health.failed_at,
     )
@@ -83,10 +83,10 @@ def add_undo_to_operator(
     copies = CopyCache(context.clock, context.watches, context.woken.set)
     advance = AdvanceRetentionReconciler(
         context.clock,
-        objects,
+        retention_store,
         copies,
         ReleasedVolumeRecorder(
-            context.live, objects, copies, pruner.fetch_namespace_history_entries
+            context.live, retention_store, copies, pruner.fetch_namespace_history_entries
         ),
         AdvanceRetentionReporter(context.statuses, context.metrics.set_released_volumes),
     )
@@ -95,7 +95,7 @@ def add_undo_to_operator(
         context.clock,
         context.live,
         context.statuses,
-        objects,
+        retention_store,
         history,
         advance=advance,
         copies=copies,
@@ -103,7 +103,7 @@ def add_undo_to_operator(
     accidents = HistoryAccidentFinder(
         context.api,
         context.clock,
-        objects,
+        retention_store,
         pruner.list_deletions,
         min_age=settings.min_announced_age,
     )

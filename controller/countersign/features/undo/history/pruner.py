@@ -78,7 +78,7 @@ class HistoryPruneReconciler:
         api: Api,
         clock: Clock,
         watches: Watches,
-        objects: RetentionStore,
+        retention_store: RetentionStore,
         metrics: OperatorMetrics,
         *,
         namespace: str,
@@ -87,7 +87,7 @@ class HistoryPruneReconciler:
         self._api = api
         self._clock = clock
         self._watches = watches
-        self._objects = objects
+        self._retention_store = retention_store
         self._metrics = metrics
         self._limits = limits
         self._root = f"/api/v1/namespaces/{get_history_namespace(namespace)}"
@@ -152,7 +152,7 @@ class HistoryPruneReconciler:
 
         Raises CountersignError.
         """
-        self._objects.check()
+        self._retention_store.check()
         now = self._clock.now()
         if self._due and now < self._due:
             return None
@@ -245,7 +245,7 @@ class HistoryPruneReconciler:
 
     def _pair_entries_with_deletion_records(self) -> list[tuple[HistoryEntry, str]]:
         by_uid: defaultdict[str, list[tuple[str, ApprovedDeletionScope]]] = defaultdict(list)
-        for name, record in self._objects.records.items():
+        for name, record in self._retention_store.records.items():
             if signed := record.scope:
                 for uid in signed.uids:
                     by_uid[uid].append((name, signed))

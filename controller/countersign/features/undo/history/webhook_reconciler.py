@@ -63,7 +63,7 @@ class HistoryWebhookReconciler:
         api: Api,
         clock: Clock,
         watches: Watches,
-        objects: RetentionStore,
+        retention_store: RetentionStore,
         *,
         get_cluster_config: Callable[[], ClusterConfig | None],
         wake: Callable[[], object],
@@ -72,7 +72,7 @@ class HistoryWebhookReconciler:
     ) -> None:
         self._api = api
         self._clock = clock
-        self._objects = objects
+        self._retention_store = retention_store
         self._get_cluster_config = get_cluster_config
         self._wake = wake
         self._enabled = enabled
@@ -121,7 +121,7 @@ class HistoryWebhookReconciler:
 
         Raises CountersignError.
         """
-        self._objects.check()
+        self._retention_store.check()
         cluster_config, now = self._get_cluster_config(), self._clock.now()
         if cluster_config is None:
             return now + timedelta(seconds=0.5)
@@ -234,10 +234,10 @@ class HistoryWebhookReconciler:
         records, waiting, overdue = set[str](), ApprovedDeletionTargets(), ApprovedDeletionTargets()
         by_uid = (
             {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
-            if self._objects.records
+            if self._retention_store.records
             else {}
         )
-        for name, record in self._objects.records.items():
+        for name, record in self._retention_store.records.items():
             signed = record.scope
             if signed is None:
                 continue

@@ -117,14 +117,14 @@ class LossReportReconciler:
         self,
         clock: Clock,
         statuses: StatusWriter,
-        objects: RetentionStore,
+        store: RetentionStore,
         *,
         entries: Callable[[str], Awaitable[Sequence[HistoryEntry]]],
         failed_at: Callable[[], datetime | None],
     ) -> None:
         self._clock = clock
         self._statuses = statuses
-        self._objects = objects
+        self._store = store
         self._entries = entries
         self._failed_at = failed_at
 
@@ -133,8 +133,8 @@ class LossReportReconciler:
 
         Raises CountersignError.
         """
-        self._objects.check()
-        for record in list(self._objects.records.values()):
+        self._store.check()
+        for record in list(self._store.records.values()):
             is_awaited = record.awaits_check and not (record.is_unused or record.is_discarded)
             if not (is_awaited and record.is_namespace):
                 continue
@@ -147,7 +147,7 @@ class LossReportReconciler:
         found = [entry for entry in await self._entries(record.target.name) if not entry.always]
         entries = [each for each in found if signed and signed.involves_deleted_object(each)]
         whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
-        inventory = await self._objects.fetch_inventory(record)
+        inventory = await self._store.fetch_inventory(record)
         absent = find_objects_missing_from_history(inventory, entries)
         emptied = [
             each
@@ -176,7 +176,7 @@ class LossReportReconciler:
             await self._statuses.write_status(
                 StatusReport("changerequests", request.meta, (), fields)
             )
-        await self._objects.record_lost_object_names(
+        await self._store.record_lost_object_names(
             record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unlisted]
         )
 

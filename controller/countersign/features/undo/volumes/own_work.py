@@ -43,11 +43,11 @@ _TIMEOUT_SECONDS: Final = 5.0
 
 class OwnWorkRetainer:
     def __init__(
-        self, clock: Clock, live: LiveReader, objects: RetentionStore, copies: CopyCache
+        self, clock: Clock, live: LiveReader, store: RetentionStore, copies: CopyCache
     ) -> None:
         self._clock = clock
         self._live = live
-        self._objects = objects
+        self._store = store
         self._copies = copies
         # volumes already found not to need retention; each is skipped until it changes
         self._not_own_work: set[Volume] = set()
@@ -62,7 +62,7 @@ class OwnWorkRetainer:
         """
         volumes = [
             volume
-            for volume in reversed(self._objects.volumes.values())
+            for volume in reversed(self._store.volumes.values())
             if volume.has_bound_pvc
             and self._may_need_retaining(volume)
             and not is_paused(OWN_WORK_PREFIX + volume.claim_uid)
@@ -98,13 +98,13 @@ class OwnWorkRetainer:
             return True
         if volume.original_policy == RETAIN:
             return False
-        has_record = OWN_WORK_PREFIX + volume.claim_uid in self._objects.records
+        has_record = OWN_WORK_PREFIX + volume.claim_uid in self._store.records
         if volume.retention is None:
             # A volume that is retained in advance needs the record too: it limits how long the
             # disk stays if its creator deletes it.
             return not (has_record and volume.creator)
         # So does one that an approval has retained first, since that retention may end sooner.
-        approval = self._objects.records.get(volume.retention.record)
+        approval = self._store.records.get(volume.retention.record)
         return not has_record and approval is not None and not approval.restoring_into
 
     async def _retain_if_agent_created(
@@ -134,19 +134,19 @@ class OwnWorkRetainer:
         copies = [copy_claim(claim)]
         if namespace := self._copies.get_namespace(volume.namespace):
             copies.append(namespace)
-        await self._objects.write_deletion_record(record, copies, environments)
-        volume = self._objects.volumes.get(volume.name, volume)
+        await self._store.write_deletion_record(record, copies, environments)
+        volume = self._store.volumes.get(volume.name, volume)
         if volume.retention is None or volume.policy != RETAIN:
-            await self._objects.retain_volume(volume, record.name, retain_until, creator)
+            await self._store.retain_volume(volume, record.name, retain_until, creator)
 
     async def release_volumes_over_limit(self) -> None:
         """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""
         now = self._clock.now()
         by_creator: defaultdict[str, list[tuple[Volume, DeletionRecord]]] = defaultdict(list)
-        for volume in self._objects.volumes.values():
+        for volume in self._store.volumes.values():
             if volume.retention is None or volume.phase != "Released":
                 continue
-            record = self._objects.records.get(volume.retention.record)
+            record = self._store.records.get(volume.retention.record)
             if record and record.kind is RecordKind.OWN_WORK and not record.restoring_into:
                 by_creator[record.requester].append((volume, record))
         over_limit = []
@@ -156,8 +156,8 @@ class OwnWorkRetainer:
         await run_in_batches(over_limit, lambda pair: self._drop_disk(*pair))
 
     async def _drop_disk(self, volume: Volume, record: DeletionRecord) -> None:
-        if await reclaim(self._objects, volume, ReclaimReason.CAP, self._clock.now()):
-            await self._objects.delete_deletion_record(record)
+        if await reclaim(self._store, volume, ReclaimReason.CAP, self._clock.now()):
+            await self._store.delete_deletion_record(record)
 
 
 def _measure_lifetime(released: Volume, now: datetime) -> timedelta:

@@ -29,7 +29,7 @@ from countersign.features.undo.volumes.copy_updates import CopyUpdateReconciler
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
-from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, VolumeReleaseReconciler
+from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, RecordLifecycleReconciler
 from countersign.features.undo.volumes.status import (
     describe_loss_if_history_unwritable,
     describe_objects_saved_in_history,
@@ -74,7 +74,7 @@ class RetentionReconciler:
         clock: Clock,
         live: LiveReader,
         statuses: StatusWriter,
-        objects: RetentionStore,
+        store: RetentionStore,
         history: HistoryHooks,
         *,
         advance: AdvanceRetentionReconciler,
@@ -83,15 +83,17 @@ class RetentionReconciler:
         self._api = api
         self._clock = clock
         self._live = live
-        self._objects = objects
+        self._store = store
         self._history = history
         self._advance = advance
         # By change request: the PVCs that would be deleted with its target, and when they were
         # read.
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
-        self._own_work = OwnWorkRetainer(clock, live, objects, copies)
-        self._copy_updates = CopyUpdateReconciler(objects, copies)
-        self._release = VolumeReleaseReconciler(api, clock, live, statuses, objects, history.erase)
+        self._own_work = OwnWorkRetainer(clock, live, store, copies)
+        self._copy_updates = CopyUpdateReconciler(store, copies)
+        self._lifecycle = RecordLifecycleReconciler(
+            api, clock, live, statuses, store, history.erase
+        )
 
     async def plan_data_retention(
         self, change_request: ChangeRequest, snapshot: Snapshot, losses: LossList
@@ -100,15 +102,15 @@ class RetentionReconciler:
 
         It assumes that the history can be written. Raises CountersignError.
         """
-        self._objects.check()
+        self._store.check()
         span, target = get_retention_period(change_request, snapshot), change_request.target
-        if self._objects.does_target_store_retained_data(target):
+        if self._store.does_target_store_retained_data(target):
             return Retention(
                 lost=("all that Countersign keeps under this name. Nobody can undo it then",)
             )
         lost = [
             *select_load_balancer_losses(losses),
-            *await describe_unretainable_data(self._api, self._objects.volumes, target),
+            *await describe_unretainable_data(self._api, self._store.volumes, target),
         ]
         if span:
             lost += await describe_unrestorable_objects(
@@ -132,7 +134,7 @@ class RetentionReconciler:
         """Whether the history is meant to record the objects of this deletion."""
         return bool(
             self._describe_recorded_objects(change_request)
-            and not self._objects.does_target_store_retained_data(change_request.target)
+            and not self._store.does_target_store_retained_data(change_request.target)
             and get_retention_period(change_request, snapshot)
         )
 
@@ -194,15 +196,15 @@ class RetentionReconciler:
         Call it again to cover data that was added since. `is_promised` says whether reviewers were
         told that its objects can be restored. Raises CountersignError.
         """
-        self._objects.check()
+        self._store.check()
         name, span = change_request.meta.name, get_retention_period(change_request, snapshot)
         if (
             not span
-            or self._objects.does_target_store_retained_data(change_request.target)
-            or self._release.was_record_recently_discarded(name)
+            or self._store.does_target_store_retained_data(change_request.target)
+            or self._lifecycle.was_record_recently_discarded(name)
         ):
             return planned_retention
-        record = self._objects.records.get(name)
+        record = self._store.records.get(name)
         if record and record.restoring_into:
             # somebody is undoing the deletion, and new PVCs are bound to the volumes
             return planned_retention
@@ -242,11 +244,11 @@ class RetentionReconciler:
             await self._write_deletion_record(change_request, wanted, record)
         await run_in_batches(
             [each for each in affected_volumes if self._volume_needs_retaining(each, name, until)],
-            lambda volume: self._objects.retain_volume(volume, name, until),
+            lambda volume: self._store.retain_volume(volume, name, until),
         )
         retained = [
             volume
-            for volume in self._objects.volumes.values()
+            for volume in self._store.volumes.values()
             if volume.name in names or (volume.retention and volume.retention.record == name)
         ]
         retention = summarize_volume_count_and_size(retained)
@@ -258,17 +260,17 @@ class RetentionReconciler:
 
         That requires a deletion record whose volumes are all on Retain. Raises CannotDecideError.
         """
-        self._objects.check()
-        record = self._objects.records.get(change_request.meta.name)
+        self._store.check()
+        record = self._store.records.get(change_request.meta.name)
         if record is None:
             return False
-        volumes = map(self._objects.volumes.get, record.volume_names)
+        volumes = map(self._store.volumes.get, record.volume_names)
         return all(volume is not None and volume.policy == RETAIN for volume in volumes)
 
     async def _find_affected_volumes(self, change_request: ChangeRequest) -> list[Volume]:
         """The volumes whose PVCs would be deleted with the target. Raises CountersignError."""
         target = change_request.target
-        bound = [volume for volume in self._objects.volumes.values() if volume.has_bound_pvc]
+        bound = [volume for volume in self._store.volumes.values() if volume.has_bound_pvc]
         if target.kind == NAMESPACES:
             return [each for each in bound if each.namespace == target.name]
         if target.kind == PVCS:
@@ -325,7 +327,7 @@ class RetentionReconciler:
             inventory = await list_objects_deleted_with_target(self._api, self._live, request)
             if inventory:
                 record = record._replace(inventory=render_inventory(inventory))
-        await self._objects.write_deletion_record(record, claims, request.environments)
+        await self._store.write_deletion_record(record, claims, request.environments)
 
     def _volume_needs_retaining(self, volume: Volume, record_name: str, until: datetime) -> bool:
         """Whether the volume must still be retained for this record.
@@ -339,8 +341,8 @@ class RetentionReconciler:
             return False
         if volume.retention.record == record_name:
             return volume.retention.until < until
-        ours = self._objects.records.get(record_name)
-        other = self._objects.records.get(volume.retention.record)
+        ours = self._store.records.get(record_name)
+        other = self._store.records.get(volume.retention.record)
         return (
             ours is None
             or other is None
@@ -350,17 +352,17 @@ class RetentionReconciler:
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Process all deletion records and retained volumes. Raises CountersignError."""
-        self._objects.check()
+        self._store.check()
         self._owned = {
             name: owned for name, owned in self._owned.items() if name in snapshot.requests
         }
-        is_paused = self._release.was_record_recently_discarded
+        is_paused = self._lifecycle.was_record_recently_discarded
         steps: Sequence[Callable[[], Awaitable[None]]] = (
             partial(self._own_work.retain_agent_created_volumes, snapshot, is_paused),
             self._own_work.release_volumes_over_limit,
             # After own work, so that its record exists before its creator may delete the PVC.
             partial(self._advance.reconcile, snapshot),
-            partial(self._release.reconcile, snapshot),
+            partial(self._lifecycle.reconcile, snapshot),
             self._copy_updates.reconcile,
         )
         await run_in_order(steps, lambda step: step())

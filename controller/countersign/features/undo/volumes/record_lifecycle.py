@@ -38,14 +38,14 @@ _PAUSE_AFTER_DISCARD: Final = timedelta(minutes=1)
 IN_FLIGHT: Final = timedelta(minutes=1)
 
 
-class VolumeReleaseReconciler:
+class RecordLifecycleReconciler:
     def __init__(
         self,
         api: Api,
         clock: Clock,
         live: LiveReader,
         statuses: StatusWriter,
-        objects: RetentionStore,
+        store: RetentionStore,
         erase: Callable[[DeletionRecord], Awaitable[None]],
     ) -> None:
         """`erase` deletes the history entries that belong to a deletion record."""
@@ -54,7 +54,7 @@ class VolumeReleaseReconciler:
         self._clock = clock
         self._live = live
         self._statuses = statuses
-        self._objects = objects
+        self._store = store
         self._discarded: dict[str, datetime] = {}
         # By change request: when the operator first saw that it was rejected or had expired.
         self._ended_unexecuted_at: dict[str, datetime] = {}
@@ -74,8 +74,8 @@ class VolumeReleaseReconciler:
         self._ended_unexecuted_at = {
             name: at for name, at in self._ended_unexecuted_at.items() if name in snapshot.requests
         }
-        marked: dict[str, list[Volume]] = {name: [] for name in self._objects.records}
-        for volume in self._objects.volumes.values():
+        marked: dict[str, list[Volume]] = {name: [] for name in self._store.records}
+        for volume in self._store.volumes.values():
             if volume.retention:
                 marked.setdefault(volume.retention.record, []).append(volume)
 
@@ -93,7 +93,7 @@ class VolumeReleaseReconciler:
     async def _reconcile_deletion_record(
         self, name: str, volumes: list[Volume], request: ChangeRequest | None
     ) -> None:
-        record = self._objects.records.get(name)
+        record = self._store.records.get(name)
         now = self._clock.now()
         if record and request and (record.restoring_into or record.is_revoked):
             message = "The change was undone, so its approvals are no longer valid."
@@ -129,7 +129,7 @@ class VolumeReleaseReconciler:
 
     async def _reclaim(self, volumes: Sequence[Volume], reason: ReclaimReason) -> bool:
         """Returns whether the record no longer retains any of these volumes."""
-        action = partial(reclaim, self._objects, reason=reason, now=self._clock.now())
+        action = partial(reclaim, self._store, reason=reason, now=self._clock.now())
         return all(await run_in_batches(volumes, action))
 
     async def _cancel_retention(
@@ -149,7 +149,7 @@ class VolumeReleaseReconciler:
                 return
         if record and record.is_namespace:
             await self._write_retention_status(request, Retention())
-            await self._objects.annotate_record_with_time(
+            await self._store.annotate_record_with_time(
                 record, ANNOTATION_UNUSED, self._clock.now()
             )
         else:
@@ -164,7 +164,7 @@ class VolumeReleaseReconciler:
             return []
         found = []
         for listed in record.volumes:
-            volume = self._objects.volumes.get(listed.name)
+            volume = self._store.volumes.get(listed.name)
             if volume and volume.advance and volume.claim_uid in ("", listed.uid):
                 found.append(volume)
         return found
@@ -202,14 +202,14 @@ class VolumeReleaseReconciler:
             name for name in record.namespaces if await self._is_restoring_into(name, record)
         }
         if all(await run_in_batches(record.volumes, partial(self._free_volume, record, allowed))):
-            await self._objects.annotate_record_with_time(record, ANNOTATION_UNDONE, now)
+            await self._store.annotate_record_with_time(record, ANNOTATION_UNDONE, now)
             await self._write_retention_status(request, Retention(restored_at=render_time(now)))
 
     async def _free_volume(
         self, record: DeletionRecord, allowed_namespaces: Collection[str], listed: RecordedVolume
     ) -> bool:
         """Returns whether the undo has nothing more to do for this volume."""
-        volume = self._objects.volumes.get(listed.name)
+        volume = self._store.volumes.get(listed.name)
         if volume is None or volume.namespaced_pvc_name != listed.claim:
             return True
         if self._is_volume_in_later_deletion(volume, listed, record):
@@ -227,21 +227,21 @@ class VolumeReleaseReconciler:
         ):
             # The volume stays on Retain: people may delete the restored PVC and run the undo again.
             if mark != volume.retention:
-                await self._objects.patch_volume(volume, {}, mark)
+                await self._store.patch_volume(volume, {}, mark)
             return True
         if volume.has_bound_pvc or not is_allowed:
             return False
         # A volume that a new PVC has just bound may still have the phase Released.
         if not (is_new_pvc and await self._exists_and_is_not_terminating(pvc)):
             spec = {"claimRef": {"uid": None, "resourceVersion": None}}
-            await self._objects.patch_volume(volume, spec, mark)
+            await self._store.patch_volume(volume, spec, mark)
         return False
 
     def _is_volume_in_later_deletion(
         self, volume: Volume, listed: RecordedVolume, record: DeletionRecord
     ) -> bool:
         """Whether the volume was restored, and a later deletion record covers its new PVC."""
-        for other in self._objects.list_records_of(volume):
+        for other in self._store.list_records_of(volume):
             if other.approved <= record.approved:
                 continue
             if any(
@@ -262,11 +262,11 @@ class VolumeReleaseReconciler:
 
         Otherwise a later PVC with the old name would get its data.
         """
-        volume = self._objects.volumes.get(listed.name)
+        volume = self._store.volumes.get(listed.name)
         if volume is None or volume.claim_uid or volume.namespaced_pvc_name != listed.claim:
             return
         last_pvc = volume.saved or listed
-        await self._objects.patch_volume(volume, {"claimRef": {"uid": last_pvc.uid}})
+        await self._store.patch_volume(volume, {"claimRef": {"uid": last_pvc.uid}})
 
     async def _close_deletion_record(
         self, record: DeletionRecord | None, request: ChangeRequest | None, retention: Retention
@@ -274,7 +274,7 @@ class VolumeReleaseReconciler:
         if record is not None:
             if record.restoring_into:
                 await run_in_batches(record.volumes, self._block_binding_if_unclaimed)
-            await self._objects.delete_deletion_record(record)
+            await self._store.delete_deletion_record(record)
             if record.undone_at:
                 retention = Retention(restored_at=render_time(record.undone_at))
         await self._write_retention_status(request, retention)
