@@ -1,6 +1,7 @@
-"""Handles the release of a volume that was retained in advance, and writes its retention record.
+"""Starts the deadline of a volume that was retained in advance, once its PVC is deleted.
 
-`undo` and `discard` work with records. This record is derived from the volume, so the operator
+Kubernetes calls such a volume Released. This module also writes a deletion record for it, since
+`undo` and `discard` work with records. That record is derived from the volume, so the operator
 writes it again if it is lost, as when Countersign's namespace was deleted.
 
 A volume gets no record of this kind if an approval's record lists it, or if its creator has deleted

@@ -1,6 +1,6 @@
 """Makes the copies of a PVC and of its namespace, from which `undo` recreates them.
 
-Every way of retaining a volume saves these copies, in the retention record or in the volume's
+Every way of retaining a volume saves these copies, in the deletion record or in the volume's
 annotation. Without size limits, whoever may annotate a PVC could make either too large to be
 written, and so keep the volume from being retained.
 """
@@ -152,7 +152,8 @@ def add_copies(
 ) -> tuple[Json, list[Json]]:
     """Returns a record's JSON and its manifests, with these copies in place of older ones.
 
-    A record without `omitted` does not get it: that shows that an earlier version made its copies.
+    A record without the key `omitted` does not get it. That format does not say what its copies
+    lack, and `undo` recognises it by the missing key.
     """
     updated = dict(details)
     by_name = {(get_string(each, "kind"), get_namespaced_name(each)): each for each in manifests}

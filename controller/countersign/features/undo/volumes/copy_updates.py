@@ -1,4 +1,4 @@
-"""Keeps the copies in every retention record up to date.
+"""Keeps the copies in every deletion record up to date.
 
 A record may be written a day before its PVC is deleted, and a week before its namespace is.
 """
@@ -33,7 +33,7 @@ class CopyUpdateReconciler:
 
     def _needs_update(self, record: DeletionRecord) -> bool:
         if record.omitted is None:
-            return False  # An earlier version wrote it, so it could not say what an update cuts.
+            return False  # Without the key `omitted`, it could not say what an update leaves out.
         if record.is_saved_before_trigger:
             return False  # A later copy has the label or annotation for which a tool deletes it.
         changed = set(self._list_copies(record)) - self._saved[record.uid]

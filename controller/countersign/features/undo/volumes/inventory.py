@@ -143,42 +143,66 @@ class LossReportReconciler:
                 await self._report_unrecorded_objects(record, snapshot)
 
     async def _report_unrecorded_objects(self, record: DeletionRecord, snapshot: Snapshot) -> None:
-        signed = record.scope
-        found = [entry for entry in await self._entries(record.target.name) if not entry.always]
-        entries = [each for each in found if signed and signed.involves_deleted_object(each)]
-        whole = {each.uid for each in entries if each.operation == DELETE and not each.lost}
+        """Reports the objects whose deletion has no history entry, or only one without a body."""
+        entries = await self._fetch_entries_of_deleted_objects(record)
         inventory = await self._store.fetch_inventory(record)
-        absent = find_objects_missing_from_history(inventory, entries)
-        emptied = [
-            each
-            for each in entries
-            if signed and signed.includes_history_entry(each) and each.uid not in whole
+        without_entry = find_objects_missing_from_history(inventory, entries)
+        without_body = _select_deletions_without_body(record, entries)
+        places = [item.place for item in without_entry] + [entry.place for entry in without_body]
+        lost = list(dict.fromkeys(place.display_name for place in places))
+
+        # The inventory lacks Secrets and many other kinds, so those losses cannot be named.
+        unnamed = []
+        if without_entry or self._has_history_just_failed():
+            unnamed.append(_UNKNOWN_LOSSES_MESSAGE)
+
+        request = snapshot.requests.get(record.name)
+        if request and (lost or unnamed):
+            await self._add_losses_to_status(
+                request, [*_truncate_names(lost, _MAX_LOSSES_IN_STATUS), *unnamed]
+            )
+        await self._store.record_lost_object_names(
+            record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unnamed]
+        )
+
+    async def _fetch_entries_of_deleted_objects(self, record: DeletionRecord) -> list[HistoryEntry]:
+        """Fetches the entries about what was deleted, except those of `recordDeletions: Always`."""
+        entries = await self._entries(record.target.name)
+        if record.scope is None:
+            return []
+        return [
+            entry
+            for entry in entries
+            if not entry.always and record.scope.involves_deleted_object(entry)
         ]
-        places = [*(each.place for each in absent), *(each.place for each in emptied)]
-        lost = list(dict.fromkeys(each.display_name for each in places))
+
+    def _has_history_just_failed(self) -> bool:
         # A failed history write normally blocks the deletion, so nothing is lost. Only a failure
         # just before the deletion finished may mean that objects went unrecorded.
         failed_at = self._failed_at()
-        is_disturbed = absent or (
-            failed_at and failed_at >= self._clock.now() - _FINAL_DELETIONS_WINDOW
-        )
-        unlisted = [_UNKNOWN_LOSSES_MESSAGE] if is_disturbed else []
-        request = snapshot.requests.get(record.name)
-        if request and (lost or unlisted):
-            status = self._statuses.get_cached_status(
-                "changerequests", record.name, request.meta.uid
-            )
-            before = read_retention_from_status(status)
-            named = dict.fromkeys(
-                (*before.lost, *_truncate_names(lost, _MAX_LOSSES_IN_STATUS), *unlisted)
-            )
-            fields = build_retention_status_fields(before._replace(lost=tuple(named)))
-            await self._statuses.write_status(
-                StatusReport("changerequests", request.meta, (), fields)
-            )
-        await self._store.record_lost_object_names(
-            record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unlisted]
-        )
+        return failed_at is not None and failed_at >= self._clock.now() - _FINAL_DELETIONS_WINDOW
+
+    async def _add_losses_to_status(self, request: ChangeRequest, losses: Sequence[str]) -> None:
+        meta = request.meta
+        status = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
+        retention = read_retention_from_status(status)
+        lost = tuple(dict.fromkeys((*retention.lost, *losses)))
+        fields = build_retention_status_fields(retention._replace(lost=lost))
+        await self._statuses.write_status(StatusReport("changerequests", meta, (), fields))
+
+
+def _select_deletions_without_body(
+    record: DeletionRecord, entries: Sequence[HistoryEntry]
+) -> list[HistoryEntry]:
+    """Returns the record's entries for objects of which no deletion was recorded with a body."""
+    if record.scope is None:
+        return []
+    restorable = {entry.uid for entry in entries if entry.operation == DELETE and not entry.lost}
+    return [
+        entry
+        for entry in entries
+        if record.scope.includes_history_entry(entry) and entry.uid not in restorable
+    ]
 
 
 def _truncate_names(names: Sequence[str], limit: int) -> list[str]:

@@ -23,12 +23,12 @@ from countersign.features.undo.history.approved_deletions import ApprovedDeletio
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.inventory import render_inventory
 from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
-from countersign.features.undo.volumes.copies import copy_claim
+from countersign.features.undo.volumes.copies import Copy, copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.copy_updates import CopyUpdateReconciler
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
-from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
+from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, RecordLifecycleReconciler
 from countersign.features.undo.volumes.status import (
     describe_loss_if_history_unwritable,
@@ -103,7 +103,8 @@ class RetentionReconciler:
         It assumes that the history can be written. Raises CountersignError.
         """
         self._store.check()
-        span, target = get_retention_period(change_request, snapshot), change_request.target
+        span = get_retention_period(change_request, snapshot)
+        target = change_request.target
         if self._store.does_target_store_retained_data(target):
             return Retention(
                 lost=("all that Countersign keeps under this name. Nobody can undo it then",)
@@ -193,37 +194,35 @@ class RetentionReconciler:
     ) -> Retention:
         """Retain the data of an approved deletion.
 
+        It writes the deletion record, sets the volumes to Retain, and returns what is retained now.
+        If there is nothing to retain, it returns `planned_retention` unchanged.
+
         Call it again to cover data that was added since. `is_promised` says whether reviewers were
         told that its objects can be restored. Raises CountersignError.
         """
         self._store.check()
-        name, span = change_request.meta.name, get_retention_period(change_request, snapshot)
+        name = change_request.meta.name
+        target = change_request.target
+        span = get_retention_period(change_request, snapshot)
         if (
             not span
-            or self._store.does_target_store_retained_data(change_request.target)
+            or self._store.does_target_store_retained_data(target)
             or self._lifecycle.was_record_recently_discarded(name)
         ):
             return planned_retention
         record = self._store.records.get(name)
         if record and record.restoring_into:
-            # somebody is undoing the deletion, and new PVCs are bound to the volumes
+            # Somebody is undoing the deletion, and new PVCs are bound to the volumes.
             return planned_retention
         affected_volumes = await self._find_affected_volumes(change_request)
         if not affected_volumes and not self._describe_recorded_objects(change_request):
             return planned_retention
-        names = {volume.name for volume in affected_volumes}
+
         until = approval_expiry + span
         if record:
             until = max(record.until, until)
-        if (
-            record is None
-            or record.until < until
-            or record.is_unused
-            or record.scope is None
-            or record.scope.promised != is_promised
-            or not names <= set(record.volume_names)
-        ):
-            target = change_request.target
+        if not _is_record_up_to_date(record, affected_volumes, until, is_promised=is_promised):
+            is_pvc = target.kind == PVCS
             wanted = DeletionRecord(
                 name=name,
                 target=ObjectLocation(
@@ -238,22 +237,31 @@ class RetentionReconciler:
                 scope=self._build_scope(
                     change_request, snapshot, approval_expiry, is_promised=is_promised
                 ),
-                is_saved_before_trigger=target.kind == PVCS
-                and change_request.is_triggered_deletion,
+                is_saved_before_trigger=is_pvc and change_request.is_triggered_deletion,
             )
             await self._write_deletion_record(change_request, wanted, record)
-        await run_in_batches(
-            [each for each in affected_volumes if self._volume_needs_retaining(each, name, until)],
-            lambda volume: self._store.retain_volume(volume, name, until),
-        )
-        retained = [
-            volume
-            for volume in self._store.volumes.values()
-            if volume.name in names or (volume.retention and volume.retention.record == name)
-        ]
+
+        retained = await self._retain_volumes(affected_volumes, name, until)
         retention = summarize_volume_count_and_size(retained)
         retention = retention._replace(until=until.date(), lost=planned_retention.lost)
         return self._promise_objects(change_request, retention)
+
+    async def _retain_volumes(
+        self, volumes: Sequence[Volume], record_name: str, until: datetime
+    ) -> list[Volume]:
+        """Retains these volumes for a record. Returns them, and those that it already retained."""
+        unretained = [
+            volume for volume in volumes if self._volume_needs_retaining(volume, record_name, until)
+        ]
+        await run_in_batches(
+            unretained, lambda volume: self._store.retain_volume(volume, record_name, until)
+        )
+        names = {volume.name for volume in volumes}
+        return [
+            volume
+            for volume in self._store.volumes.values()
+            if volume.name in names or (volume.retention and volume.retention.record == record_name)
+        ]
 
     def is_data_retained(self, change_request: ChangeRequest) -> bool:
         """Whether a deletion's data is retained now.
@@ -272,9 +280,9 @@ class RetentionReconciler:
         target = change_request.target
         bound = [volume for volume in self._store.volumes.values() if volume.has_bound_pvc]
         if target.kind == NAMESPACES:
-            return [each for each in bound if each.namespace == target.name]
+            return [volume for volume in bound if volume.namespace == target.name]
         if target.kind == PVCS:
-            return [each for each in bound if each.claim_uid == target.uid]
+            return [volume for volume in bound if volume.claim_uid == target.uid]
         if not must_count_losses(target):
             return []
         now = self._clock.now()
@@ -287,7 +295,7 @@ class RetentionReconciler:
                 f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
             )
             self._owned[change_request.meta.name] = (now, claims)
-        return [each for each in bound if each.namespaced_pvc_name in claims]
+        return [volume for volume in bound if volume.namespaced_pvc_name in claims]
 
     def _build_scope(
         self, request: ChangeRequest, snapshot: Snapshot, expiry: datetime, *, is_promised: bool
@@ -310,12 +318,7 @@ class RetentionReconciler:
         self, request: ChangeRequest, record: DeletionRecord, existing: DeletionRecord | None
     ) -> None:
         """Write the deletion record, or add to the existing one."""
-        uids = {volume.uid for volume in record.volumes}
-        claims = []
-        for namespace in sorted({volume.claim.partition("/")[0] for volume in record.volumes}):
-            path = f"/api/v1/namespaces/{namespace}/{PVCS.resource}"
-            async for page in self._api.list_pages(path, timeout=_TIMEOUT_SECONDS):
-                claims += [copy_claim(claim) for claim in page.objects if get_uid(claim) in uids]
+        claims = await self._copy_claims(record.volumes)
         if request.target.kind != PVCS:
             claims = [claim for claim in claims if not claim.is_ephemeral]
         if existing:
@@ -328,6 +331,18 @@ class RetentionReconciler:
             if inventory:
                 record = record._replace(inventory=render_inventory(inventory))
         await self._store.write_deletion_record(record, claims, request.environments)
+
+    async def _copy_claims(self, volumes: Sequence[RecordedVolume]) -> list[Copy]:
+        """Copies the PVCs of these volumes from a live list of each of their namespaces."""
+        claim_uids = {volume.uid for volume in volumes}
+        namespaces = {volume.claim.partition("/")[0] for volume in volumes}
+        copies: list[Copy] = []
+        for namespace in sorted(namespaces):
+            path = f"/api/v1/namespaces/{namespace}/{PVCS.resource}"
+            async for page in self._api.list_pages(path, timeout=_TIMEOUT_SECONDS):
+                claims = [claim for claim in page.objects if get_uid(claim) in claim_uids]
+                copies += map(copy_claim, claims)
+        return copies
 
     def _volume_needs_retaining(self, volume: Volume, record_name: str, until: datetime) -> bool:
         """Whether the volume must still be retained for this record.
@@ -366,3 +381,13 @@ class RetentionReconciler:
             self._copy_updates.reconcile,
         )
         await run_in_order(steps, lambda step: step())
+
+
+def _is_record_up_to_date(
+    record: DeletionRecord | None, volumes: Sequence[Volume], until: datetime, *, is_promised: bool
+) -> bool:
+    """Whether the record of an approved deletion already says all this, and so needs no write."""
+    if record is None or record.is_unused or record.scope is None:
+        return False
+    lists_all_volumes = {volume.name for volume in volumes} <= set(record.volume_names)
+    return lists_all_volumes and record.until >= until and record.scope.promised == is_promised

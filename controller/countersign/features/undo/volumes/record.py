@@ -1,7 +1,8 @@
 """The deletion record: a ConfigMap that lists the retained volumes of one deletion.
 
 The operator writes it, and `undo` and `discard` annotate it. Both read it with the parser here, so
-this module must import nothing that slows the plugin's start. Earlier and later versions read the
+this module must import nothing that slows the plugin's start. A record outlasts an upgrade or a
+rollback, and the plugin may be of another release than the operator. So every release must read the
 same format (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
@@ -95,7 +96,10 @@ class DeletionRecord(NamedTuple):
     owners: Sequence[str] = ()
     """For own work, the UIDs of the PVC's owners."""
     omitted: Sequence[str] | None = ()
-    """What was too large to be saved of the PVC and its namespace. Older versions do not say."""
+    """What was too large to be saved of the PVC and its namespace.
+
+    It is None for a record without the key `omitted`, which does not say what its copies lack.
+    """
     is_saved_before_trigger: bool = False
     """Whether the target is a PVC that was saved before an update made another tool delete it."""
     inventory: str = ""
@@ -170,7 +174,11 @@ class DeletionRecord(NamedTuple):
         return any(get_string(volume, "status", "phase") != "Bound" for volume in existing)
 
     def unpack_objects(self) -> list[RecordedChange]:
-        """The saved PVCs. A record from an earlier version also contains other kinds."""
+        """The saved PVCs.
+
+        An approved deletion's record without the key `history` also contains other kinds: that
+        format saved the deleted objects in the record, and not in the history.
+        """
         return list(map(self._build_change, unpack_manifests(self.packed_manifests)))
 
     def unpack_claims(self) -> list[RecordedChange]:
@@ -290,7 +298,8 @@ def render_deletion_record(record: DeletionRecord) -> Json:
         }
         if not record.scope.promised:
             stored["history"]["promised"] = False
-        # Only older versions of the kubectl plugin show this field.
+        # Only a plugin that does not know the key `history` shows this field. It restores nothing
+        # but the copies in the record.
         stored["notCopied"] = [
             "everything but claims: a newer kubectl countersign brings the rest back"
         ]

@@ -93,18 +93,16 @@ class RecordLifecycleReconciler:
     async def _reconcile_deletion_record(
         self, name: str, volumes: list[Volume], request: ChangeRequest | None
     ) -> None:
+        """Takes the next step for the record with this name, if one is due.
+
+        `volumes` are those whose annotation names the record. Somebody may have deleted the record
+        itself. Only the record of an approved deletion has a change request, which has its name.
+        """
         record = self._store.records.get(name)
         now = self._clock.now()
         if record and request and (record.restoring_into or record.is_revoked):
-            message = "The change was undone, so its approvals are no longer valid."
-            ended = Condition(UNDONE, holds=True, reason=UNDONE, message=message)
-            await self._statuses.write_status(
-                StatusReport("changerequests", request.meta, (ended,))
-            )
-        if record:
-            has_ended = record.has_ended(now)
-        else:
-            has_ended = all(now >= volume.retention.until for volume in volumes if volume.retention)
+            await self._end_approvals(request)
+
         released = Retention(released_at=render_time(now))
         if record and record.is_discarded:
             self._discarded[name] = now
@@ -112,25 +110,34 @@ class RecordLifecycleReconciler:
             listed = self._list_retained_in_advance(record)
             await self._reclaim([*volumes, *listed], ReclaimReason.DISCARD)
             await self._close_deletion_record(record, request, released)
-        elif has_ended:
+        elif _has_retention_ended(record, volumes, now):
             if await self._reclaim(volumes, ReclaimReason.DEADLINE):
                 await self._close_deletion_record(record, request, released)
         elif record and record.restoring_into:
             if not record.is_undone:
                 await self._free_volumes_for_undo(record, request, now)
-        elif (
-            request
-            # Another tool may delete the target long after the approval has expired.
-            and not request.is_triggered_deletion
-            and not (record and record.is_unused)
-            and await self._was_rejected_or_expired_unused(request, now)
-        ):
+        elif request and await self._must_cancel_retention(record, request, now):
             await self._cancel_retention(record, request, volumes)
+
+    async def _end_approvals(self, request: ChangeRequest) -> None:
+        """Marks the change request as undone, so that the agent cannot repeat the deletion."""
+        message = "The change was undone, so its approvals are no longer valid."
+        undone = Condition(UNDONE, holds=True, reason=UNDONE, message=message)
+        await self._statuses.write_status(StatusReport("changerequests", request.meta, (undone,)))
 
     async def _reclaim(self, volumes: Sequence[Volume], reason: ReclaimReason) -> bool:
         """Returns whether the record no longer retains any of these volumes."""
         action = partial(reclaim, self._store, reason=reason, now=self._clock.now())
         return all(await run_in_batches(volumes, action))
+
+    async def _must_cancel_retention(
+        self, record: DeletionRecord | None, request: ChangeRequest, now: datetime
+    ) -> bool:
+        if request.is_triggered_deletion:
+            return False  # Another tool may delete the target long after the approval has expired.
+        if record and record.is_unused:
+            return False  # The retention has already been cancelled.
+        return await self._was_rejected_or_expired_unused(request, now)
 
     async def _cancel_retention(
         self, record: DeletionRecord | None, request: ChangeRequest, volumes: Sequence[Volume]
@@ -287,3 +294,12 @@ class RecordLifecycleReconciler:
             await self._statuses.write_status(
                 StatusReport("changerequests", request.meta, (), fields)
             )
+
+
+def _has_retention_ended(
+    record: DeletionRecord | None, volumes: Sequence[Volume], now: datetime
+) -> bool:
+    if record:
+        return record.has_ended(now)
+    # Without the record, the volumes' annotations still say when the retention ends.
+    return all(now >= volume.retention.until for volume in volumes if volume.retention)

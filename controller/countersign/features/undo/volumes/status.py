@@ -97,33 +97,41 @@ async def describe_unrestorable_objects(
         return []
     if not history_enabled or not describe_objects_saved_in_history(request, secrets=secrets):
         return ["every object in it, with Secrets" if target.kind == NAMESPACES else "the object"]
-    lost = [] if secrets or not has_cascading_deletions(request) else ["the contents of Secrets"]
+    lost = []
+    if not secrets and has_cascading_deletions(request):
+        lost.append("the contents of Secrets")
     if target.kind != NAMESPACES:
         return lost
-    pods = [
-        f"Pod {get_name(pod)}, which has no controller"
-        async for part in api.list_pages(
-            f"/api/v1/namespaces/{target.name}/pods", accept=METADATA_ONLY, timeout=_TIMEOUT_SECONDS
-        )
-        for pod in part.objects
-        if not any(
-            owner.get("controller") for owner in get_list(pod, "metadata", "ownerReferences")
-        )
-    ]
-    more = (
-        [f"and {len(pods) - _MAX_LISTED_NAMES} more such Pods"]
-        if len(pods) > _MAX_LISTED_NAMES
-        else []
-    )
-    lost += [*pods[:_MAX_LISTED_NAMES], *more]
-    pages = await _list_first_objects(api, _RUN_ONCE_KINDS, target.name)
+    lost += await _describe_pods_without_controller(api, target.name)
+    lost += await _describe_run_once_objects(api, target.name)
+    return list(dict.fromkeys(lost))
+
+
+async def _describe_pods_without_controller(api: Api, namespace: str) -> list[str]:
+    """Names the first few such pods of the namespace, and counts the rest."""
+    pods = []
+    path = f"/api/v1/namespaces/{namespace}/pods"
+    async for page in api.list_pages(path, accept=METADATA_ONLY, timeout=_TIMEOUT_SECONDS):
+        for pod in page.objects:
+            owners = get_list(pod, "metadata", "ownerReferences")
+            if not any(owner.get("controller") for owner in owners):
+                pods.append(f"Pod {get_name(pod)}, which has no controller")
+    if len(pods) <= _MAX_LISTED_NAMES:
+        return pods
+    return [*pods[:_MAX_LISTED_NAMES], f"and {len(pods) - _MAX_LISTED_NAMES} more such Pods"]
+
+
+async def _describe_run_once_objects(api: Api, namespace: str) -> list[str]:
+    """Names the kinds of `RUN_ONCE` of which the namespace has objects, or may have some."""
+    descriptions = []
+    pages = await _list_first_objects(api, _RUN_ONCE_KINDS, namespace)
     for kind, page in pages.items():
         words = RUN_ONCE[str(kind)]
         if page is None:
-            lost.append(f"any {words} in it ({_UNLISTED})")
+            descriptions.append(f"any {words} in it ({_UNLISTED})")
         elif get_list(page, "items"):
-            lost.append(f"its {words}")
-    return list(dict.fromkeys(lost))
+            descriptions.append(f"its {words}")
+    return descriptions
 
 
 async def _list_first_objects(
