@@ -61,6 +61,11 @@ class HistoryAccidentFinder:
         return {_get_key(entry): entry.at for entry in self._list_last_attempts()}
 
     async def confirm_deletions(self, keys: Collection[str]) -> Mapping[str, bool]:
+        """Says for each of these objects that is gone whether its deletion was an accident.
+
+        An object is left out while it exists, or while the deletions that go with it are still
+        running. All are left out if no live read is due yet. Raises CountersignError.
+        """
         self._objects.check()
         now = self._clock.now()
         attempts = self._list_last_attempts()
@@ -74,12 +79,8 @@ class HistoryAccidentFinder:
         self._read_at = now
         existing = await self._read_existing(asked)
         deletions = self._list_deletions()
-        self._denied.intersection_update(entry.name for entry in deletions)
-        self._denied.update(
-            entry.name
-            for entry in deletions
-            if existing.get(entry.uid) is False and now - entry.at >= _LONGEST_REQUEST
-        )
+        self._note_denied_attempts(deletions, existing, now)
+
         cascades = self._link_deletions()
         intended = find_intended_uids(deletions, cascades)
         gone = {entry.uid for entry in asked}.difference(existing)
@@ -123,7 +124,10 @@ class HistoryAccidentFinder:
         return now - last >= min(max(last - entry.at, _SETTLING_TIME), _LONGEST_PAUSE)
 
     async def _read_existing(self, asked: Sequence[HistoryEntry]) -> dict[str, bool]:
-        """Whether each existing object is terminating, by UID. An unread CRD counts as that."""
+        """Returns, by UID, whether each existing object is terminating.
+
+        A CRD beyond the limit of reads counts as terminating, so that it is asked about again.
+        """
         existing = {}
         for resource in ("namespaces", CLAIMS):
             async for page in self._api.list_pages(f"/api/v1/{resource}", accept=METADATA_ONLY):
@@ -134,6 +138,19 @@ class HistoryAccidentFinder:
                 live = await self._api.get(entry.place.api_path)
                 existing[get_uid(live)] = is_terminating(live)
         return existing | {entry.uid: True for entry in crds[_MAX_CRDS_PER_READ:]}
+
+    def _note_denied_attempts(
+        self, deletions: Sequence[HistoryEntry], existing: Mapping[str, bool], now: datetime
+    ) -> None:
+        """An attempt was denied if it is over, and its object exists and is not terminating.
+
+        `existing` comes from `_read_existing`. Entries that have left the history are forgotten.
+        """
+        self._denied.intersection_update(entry.name for entry in deletions)
+        for entry in deletions:
+            has_survived = entry.uid in existing and not existing[entry.uid]
+            if has_survived and now - entry.at >= _LONGEST_REQUEST:
+                self._denied.add(entry.name)
 
     def _link_deletions(self) -> Cascades:
         entries = [entry for entry in self._list_deletions() if entry.name not in self._denied]

@@ -85,7 +85,8 @@ def _format_undo_arguments(group: Sequence[HistoryEntry]) -> str:
     chat services would make links of them. Returns "", which lists all deletions, for a forged
     entry.
     """
-    name, namespace = group[0].name, group[0].place.namespace
+    name = group[0].name
+    namespace = group[0].place.namespace
     if not namespace or not any(entry.author for entry in group[1:]):
         return name if _INERT_NAME.fullmatch(name) else ""
     since = render_time(min(entry.at for entry in group))
