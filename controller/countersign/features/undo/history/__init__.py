@@ -1,1 +1,27 @@
-"""Records the previous version of each object that an agent changes or deletes."""
+"""Records the previous version of each object that an agent changes or deletes.
+
+It also records what approved deletions remove, and every deletion under `recordDeletions: Always`.
+Start with `entry.py`, which has the stored format of an entry, and then with `recorder.py`.
+
+The webhook records a write in four steps:
+
+1. `endpoint.py` receives the review. `follow_up.py` may deny it, and `routing.py` may leave it to
+   /validate or /rules, which then call the recorder themselves.
+2. `recorder.py` decides whether it is recorded; `kinds.py` says what never is. If an agent destroys
+   what it did not create (`destruction.py`, `creations.py`), `copy_rule.py` requires a stored copy.
+3. `drafts.py` builds the entry. Its body (`bodies.py`) has the deleted object, or the changed
+   fields (`fields.py`). For a deleted CRD, `crd_objects.py` copies its objects too.
+4. `entry_writer.py` writes the ConfigMap, and perhaps the Secret, that `storage.py` builds.
+
+`always.py` takes the place of the first two steps for `recordDeletions: Always`.
+
+The operator keeps the history working. `webhook_reconciler.py` writes the configuration that sends
+writes to the webhook (`webhook_configuration.py`), and `health.py` tests that the store works.
+`pruner.py` deletes expired entries and those that `eviction.py` selects, which spares the first
+copies (`shares.py`). `admission_objects.py` copies the kinds that no webhook sees.
+
+The plugin's `undo` reads the entries back. `validation.py` checks their shape, `evidence.py` works
+out which were really stored, and `manifests.py` turns a copy into an object that can be created.
+`cascades.py` and `approved_deletions.py` say which entries belong to one deletion, and
+`inventory.py` shows which are missing.
+"""

@@ -47,8 +47,8 @@ def parse_deletion_scope(
 ) -> ApprovedDeletionScope | None:
     """Read the field `history` of a deletion record.
 
-    Return None for own work, and for a record from an earlier version, which has copies of the
-    objects instead.
+    Return None if the record has no such field. That is so for own work, for a volume that was
+    retained in advance, and for the format that saved the deleted objects in the record itself.
     """
     if "history" not in deletion_record:
         return None

@@ -19,7 +19,7 @@ from countersign.features.undo.history.kinds import (
     must_store_history_in_secret,
 )
 from countersign.features.undo.history.storage import HELM_LABELS, generate_entry_name
-from countersign.kube.document import get_list, get_string, get_string_map, get_uid
+from countersign.kube.document import JsonObject, get_list, get_string, get_string_map, get_uid
 from countersign.kube.times import parse_optional_time
 
 TOO_LARGE: Final = "it is too large to keep"
@@ -70,31 +70,18 @@ def draft_entry(
     )
     if body is None:
         return None
-    is_connection = request.operation is Operation.CONNECT
-    if is_connection:
-        packed = b""
-        lost = ""
-    elif request.kind == SECRETS and not with_secrets:
-        packed = b""
-        lost = _SECRETS_OMITTED
-    else:
-        packed = pack_body(body)
-        lost = "" if packed else TOO_LARGE
+    packed, lost = _pack_or_omit_body(request, body, with_secrets=with_secrets)
 
     subject = request.old_object or request.object or {}
     who = snapshot.identify(request.user)
     agents = who.identities if isinstance(who, Agent) else ()
-    if request.operation is Operation.CREATE and get_uid(subject):
-        name = build_history_name_for_creation(get_uid(subject), request.user.username)
-    else:
-        name = build_sync_suspension_history_name(request) or generate_entry_name()
     environments = find_environments(place, snapshot)
-    span = max((each.keep_deleted for each in environments), default=timedelta())
+    span = max((environment.keep_deleted for environment in environments), default=timedelta())
     namespace = snapshot.namespaces.get(place.namespace)
     owners = get_list(subject, "metadata", "ownerReferences")
     created = parse_optional_time(get_string(subject, "metadata", "creationTimestamp"))
     entry = HistoryEntry(
-        name=name,
+        name=_choose_entry_name(request, get_uid(subject)),
         at=now,
         until=now + (span or _FALLBACK_RETENTION),
         operation=request.operation.value,
@@ -108,9 +95,30 @@ def draft_entry(
         size=len(packed),
         sealed=bool(packed) and must_store_history_in_secret(place),
         lost=lost,
-        subresource=request.subresource if is_connection else "",
+        subresource=request.subresource if request.operation is Operation.CONNECT else "",
         created=created if request.operation is Operation.DELETE else None,
     )
-    is_helms = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
-    names = ",".join(each.meta.name for each in environments)
-    return Draft(entry, packed, names, HELM_LABELS if is_helms else {})
+    is_from_helm = HELM_LABELS.items() <= get_string_map(subject, "metadata", "labels").items()
+    environment_names = ",".join(environment.meta.name for environment in environments)
+    return Draft(entry, packed, environment_names, HELM_LABELS if is_from_helm else {})
+
+
+def _pack_or_omit_body(
+    request: Request, body: JsonObject, *, with_secrets: bool
+) -> tuple[bytes, str]:
+    """Return the compressed body, and why it is lost, or "" if it is not."""
+    if request.operation is Operation.CONNECT:
+        return b"", ""  # Such an entry needs no body.
+    if request.kind == SECRETS and not with_secrets:
+        return b"", _SECRETS_OMITTED
+    packed = pack_body(body)
+    if not packed:
+        return b"", TOO_LARGE
+    return packed, ""
+
+
+def _choose_entry_name(request: Request, uid: str) -> str:
+    """A creation and a suspension of a sync are looked up later, so their names are not random."""
+    if request.operation is Operation.CREATE and uid:
+        return build_history_name_for_creation(uid, request.user.username)
+    return build_sync_suspension_history_name(request) or generate_entry_name()

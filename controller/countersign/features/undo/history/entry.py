@@ -37,7 +37,7 @@ Readers skip entries of other versions, and ignore fields that they do not know.
 ALWAYS: Final = "always"
 """Replaces FORMAT on the entries of `recordDeletions: Always`, which have the same format.
 
-So versions without that setting neither select nor count them.
+So an operator or a plugin that does not know that setting neither selects nor counts them.
 """
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
@@ -45,14 +45,15 @@ LABEL_SECOND: Final = f"{GROUP}/second"
 LABEL_RUN: Final = f"{GROUP}/undo-run"
 """The label on history entries that `undo` wrote. Its value is the name of that undo run."""
 LABEL_OWN: Final = f"{GROUP}/undo-own"
-"""Keeps `undo --by` of earlier plugins from selecting the writes of an undo run."""
+"""Set on an undo run's entries, for plugins whose `undo --by` selects those without this label."""
 LABEL_FINISHED: Final = f"{GROUP}/undo-finished"
 """Marks an entry that records no change, but lists the changes that an undo run has reverted."""
 BODY_KEY: Final = "body.json.gz"
 CLUSTER_COPY_KEY: Final = "copy.json.gz"
 """Replaces BODY_KEY if the entry `is_cluster_copy`.
 
-Earlier plugins restore every body that they find, even if the header says that it is lost.
+A plugin that does not know the header's key `clusterCopy` restores every body that it finds under
+BODY_KEY, even if the header says that it is lost.
 """
 REACH: Final = "reach"
 """The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry.
@@ -63,8 +64,9 @@ The times are grouped by pool, and then by agent.
 NEEDS_NEWER_PLUGIN: Final = "restoring it needs a newer version of kubectl countersign"
 """Stored as `lost` in the header of an entry that `is_cluster_copy`, although it has a body.
 
-Earlier plugins would restore such a copy out of order, and without asking. They do not find its body
-(CLUSTER_COPY_KEY), and print this reason. Their operators still count it, and delete it on expiry.
+A plugin that does not know the header's key `clusterCopy` would restore such a copy out of order,
+and without asking. It does not find the body (CLUSTER_COPY_KEY), and prints this reason. An
+operator that does not know the key still counts the entry, and deletes it on expiry.
 """
 UNKNOWN_USER: Final = ""
 """The `username` of a deletion that admission never sees, such as a webhook configuration's."""
@@ -141,15 +143,17 @@ class HistoryEntry(NamedTuple):
 
     `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
     `has_gap` means that a later update of this object by the same agent was evicted.
-    `subresource` says what a CONNECT opened, such as "exec". Earlier versions did not record it.
+    `subresource` says what a CONNECT opened, such as "exec". A header without the key
+    `subresource` does not say.
     `always` means that `recordDeletions: Always` recorded it (always.py).
     `is_approved` marks the target of an approved deletion, which has no deletion record if the
-    operator was down. Earlier versions did not record it.
+    operator was down. A header without the key `approved` may still be that of such a target, if
+    it was written before approvals were marked.
     `is_cluster_copy` marks a cluster-scoped object that `recordDeletions: Always` copied, one in
     `kube-system`, and an object of a deleted CRD. The last has the CRD's UID among its `owners`, and the CRD's deleter.
     The CRD's own entry says how many objects it had in `object_count`, or else in `objects_lost`
     why they were not copied. With neither, nobody tried to copy them.
-    `created` is the creationTimestamp of a deleted object. Earlier versions did not record it.
+    `created` is the creationTimestamp of a deleted object, or None if the header lacks that key.
     `undo_run` comes from LABEL_RUN, which only `undo` writes.
     """
 
@@ -185,9 +189,11 @@ class HistoryEntry(NamedTuple):
 
         It is "" for the built-in controllers.
         """
-        return (
-            self.agents[0] if self.agents else "" if self.username in CONTROLLERS else self.username
-        )
+        if self.agents:
+            return self.agents[0]
+        if self.username in CONTROLLERS:
+            return ""
+        return self.username
 
     @property
     def body_key(self) -> str:

@@ -27,6 +27,7 @@ from countersign.kube.document import (
     get_mapping,
     get_string,
     get_uid,
+    is_terminating,
 )
 
 DISCARDED: Final = "its old contents were discarded"
@@ -94,29 +95,49 @@ def _get_base_resource_version(change: RecordedChange) -> int:
 def _select_persisted_changes_of_one_uid(
     changes: Sequence[RecordedChange], live_object: JsonObject
 ) -> list[RecordedChange]:
-    creations, updates, deletions = (
-        sorted(
-            (each for each in changes if each.entry.operation == operation),
-            key=_get_base_resource_version,
-        )
-        for operation in (CREATE, UPDATE, DELETE)
-    )
+    """Return one object's creation, updates and deletion, as far as they may have been stored.
+
+    `live_object` has the object's name now. It may be another object, or empty.
+    """
+    creations = _list_attempts(changes, CREATE)
+    updates = _list_attempts(changes, UPDATE)
+    deletions = _list_attempts(changes, DELETE)
     is_live = bool(get_uid(live_object)) and changes[0].entry.uid == get_uid(live_object)
-    if (is_live and not get_string(live_object, "metadata", "deletionTimestamp")) or (
-        deletions and _was_updated_after_deletion(deletions[-1], updates)
-    ):
-        deletions = []
-    last, end = live_object, get_string(live_object, "metadata", "resourceVersion")
-    if deletions:
-        last, end = get_mapping(deletions[-1].body, "object"), deletions[-1].entry.based_on
-    if end.isdecimal() and (is_live or deletions):
-        updates = [each for each in updates if _get_base_resource_version(each) < int(end)]
-    existed = is_live or len(changes) > len(creations)
-    return [
-        *(creations[-1:] if existed else ()),
-        *reversed(list(_select_persisted_updates(updates, last))),
-        *deletions[-1:],
-    ]
+
+    # Only the last attempt to delete the object can have succeeded.
+    deletion = None
+    has_survived = is_live and not is_terminating(live_object)
+    if deletions and not has_survived and not _was_updated_after_deletion(deletions[-1], updates):
+        deletion = deletions[-1]
+
+    # An update that is based on the object's last resourceVersion was not stored, or else there
+    # would be a later one.
+    last_state = live_object
+    last_version = ""
+    if deletion:
+        last_state = get_mapping(deletion.body, "object")
+        last_version = deletion.entry.based_on
+    elif is_live:
+        last_version = get_string(live_object, "metadata", "resourceVersion")
+    if last_version.isdecimal():
+        updates = [
+            update for update in updates if _get_base_resource_version(update) < int(last_version)
+        ]
+
+    persisted: list[RecordedChange] = []
+    has_existed = is_live or len(changes) > len(creations)  # Any other request shows that it has.
+    if has_existed:
+        persisted += creations[-1:]
+    persisted += reversed(list(_select_persisted_updates(updates, last_state)))
+    if deletion:
+        persisted.append(deletion)
+    return persisted
+
+
+def _list_attempts(changes: Sequence[RecordedChange], operation: str) -> list[RecordedChange]:
+    """Return the changes with this operation, sorted by the resourceVersion they are based on."""
+    attempts = [change for change in changes if change.entry.operation == operation]
+    return sorted(attempts, key=_get_base_resource_version)
 
 
 def _was_updated_after_deletion(
@@ -146,10 +167,8 @@ def _select_persisted_updates(
     This walks back from the object's last state, one resourceVersion at a time.
     """
     state: Json = copy_json(dict(last_object_state))
-    following, generation = (
-        compute_digest(select_client_written_fields(last_object_state)),
-        get_mapping(last_object_state, "metadata").get("generation"),
-    )
+    following = compute_digest(select_client_written_fields(last_object_state))
+    generation = get_mapping(last_object_state, "metadata").get("generation")
     later: list[RecordedChange] = []
     for _, group in groupby(reversed(updates), _get_base_resource_version):
         attempts = list(group)

@@ -135,37 +135,50 @@ def select_client_written_fields(document: JsonObject) -> Json:
 def _walk_differences(
     path: tuple[object, ...], old: Any, new: Any
 ) -> Iterator[tuple[tuple[object, ...], Any, Any]]:
+    """Yield the path, the old value and the new value of each smallest part that differs.
+
+    Maps are compared key by key, and lists of named items name by name, unless they were reordered.
+    Anything else is compared as a whole. A value that one side lacks is `_ABSENT`.
+    """
     if old == new:
         return
-    if (
-        path
-        and path[-1] in _OMIT_EMPTY_MAPS
-        and all(each is _ABSENT or isinstance(each, Mapping) for each in (old, new))
-    ):
-        old, new = get_mapping(old), get_mapping(new)
+    is_omitted_when_empty = bool(path) and path[-1] in _OMIT_EMPTY_MAPS
+    if is_omitted_when_empty and _is_map_or_absent(old) and _is_map_or_absent(new):
+        # An absent map counts as empty, so that its first label is a field of its own.
+        old = get_mapping(old)
+        new = get_mapping(new)
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key in {**old, **new}:
             yield from _walk_differences((*path, key), old.get(key, _ABSENT), new.get(key, _ABSENT))
         return
-    before, after = _index_by_name(old), _index_by_name(new)
-    if (
-        before
-        and after
-        and [name for name in before if name in after] == [name for name in after if name in before]
-    ):
-        # Yield added list items first: once an undo has removed them, the old indexes of the other
-        # items are correct.
-        for index, name in [
-            *((0, name) for name in after if name not in before),
-            *enumerate(before),
-        ]:
-            yield from _walk_differences(
-                (*path, {"name": name, "at": index}),
-                before.get(name, _ABSENT),
-                after.get(name, _ABSENT),
-            )
-    else:
+
+    old_items = _index_by_name(old)
+    new_items = _index_by_name(new)
+    if not _can_compare_by_name(old_items, new_items):
         yield path, old, new
+        return
+    # Yield added list items first: once an undo has removed them, the old indexes of the other
+    # items are correct.
+    added = [(0, name) for name in new_items if name not in old_items]
+    for index, name in [*added, *enumerate(old_items)]:
+        yield from _walk_differences(
+            (*path, {"name": name, "at": index}),
+            old_items.get(name, _ABSENT),
+            new_items.get(name, _ABSENT),
+        )
+
+
+def _is_map_or_absent(value: object) -> bool:
+    return value is _ABSENT or isinstance(value, Mapping)
+
+
+def _can_compare_by_name(old_items: JsonObject, new_items: JsonObject) -> bool:
+    """Whether both lists have named items, and those that they share are in the same order."""
+    if not old_items or not new_items:
+        return False
+    old_order = [name for name in old_items if name in new_items]
+    new_order = [name for name in new_items if name in old_items]
+    return old_order == new_order
 
 
 def _index_by_name(value: object) -> Json:
@@ -396,17 +409,19 @@ def build_old_or_new_side_of_diff(fields: Sequence[JsonObject], side: str) -> Js
     """
     root: Json = {}
     for field in fields:
+        # A new value may exist although it was not recorded. "became" then has its digest.
+        exists_on_side = side in field or (side != "old" and "became" in field)
         tree: Any = root
         for step, following in zip(field["path"], [*field["path"][1:], None], strict=True):
-            if following is None and side not in field and (side == "old" or "became" not in field):
-                break
-            value = (
-                field.get(side, "(too long to show)")
-                if following is None
-                else {}
-                if isinstance(following, str)
-                else []
-            )
+            value: Any
+            if following is None:
+                if not exists_on_side:
+                    break
+                value = field.get(side, "(too long to show)")
+            elif isinstance(following, str):
+                value = {}
+            else:
+                value = []
             if isinstance(step, str):
                 tree = tree.setdefault(step, value)
             else:

@@ -30,6 +30,7 @@ from countersign.decision.follow_up import (
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer
+from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import DenyVerdict
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.entry import ObjectLocation
@@ -68,69 +69,63 @@ class FollowUpDenier:
 
         Raises CannotDecideError until the cache has synced.
         """
-        is_eviction, clock = request.subresource == "eviction", self._dependencies.clock
-        verb = "evict" if is_eviction else get_destructive_verb(request)
+        verb = "evict" if request.subresource == "eviction" else get_destructive_verb(request)
         place = ObjectLocation(
             request.group, request.version, request.resource, request.namespace, request.target_name
         )
-        is_inside = request.namespace and request.kind != NAMESPACES
-        is_replaced = is_ephemeral_object(
-            place, request.old_object or {}
-        ) and not will_controller_not_recreate_object(request)
-        if not verb or not (is_inside or verb == "cordon") or is_replaced:
+        if not _may_be_workaround(request, place, verb):
             return None
-        started, snapshot = clock.monotonic(), self._dependencies.state.snapshot()
+
+        clock = self._dependencies.clock
+        started = clock.monotonic()
+        snapshot = self._dependencies.state.snapshot()
         who = snapshot.identify(request.user)
-        only = "" if request.kind == PODS else request.namespace
-        restrictions = (
-            find_namespaces_blocked_after_denial(who, snapshot, clock.now(), only)
-            if isinstance(who, Agent)
-            else {}
-        )
-        if not restrictions:
+        if not isinstance(who, Agent):
             return None
-        try:
-            async with asyncio.timeout(_READ_TIMEOUT):
-                closed = await (
-                    self._find_block_on_node_cordon(place.name, restrictions)
-                    if verb == "cordon"
-                    else self._find_block_on_pod_eviction(request, place, restrictions)
-                    if is_eviction
-                    else self._find_block_on_namespaced_deletion(request, restrictions)
-                )
-        except (CountersignError, TimeoutError) as error:
-            _log.warning("reading whose %a is failed: %s", place.display_name, error)
-            # If the object cannot be read, assume that the agent did not create it. A request on a
-            # node stays allowed, since the node may be unrelated to the restricted namespace.
-            closed = restrictions.get(request.namespace)
-        if closed is None:
+        # For a pod, the blocks of all namespaces count, since it may share a node with their pods.
+        only_namespace = "" if request.kind == PODS else request.namespace
+        blocks = find_namespaces_blocked_after_denial(who, snapshot, clock.now(), only_namespace)
+        if not blocks:
             return None
-        if closed.until is None and not request.dry_run:
+        block = await self._find_block(request, place, verb, blocks)
+        if block is None:
+            return None
+
+        is_pending = block.until is None
+        if is_pending and not request.dry_run:
             await self._note_denied_attempt_on_change_request(
-                closed.request.meta.name,
+                block.request.meta.name,
                 " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
             )
-        change = parse_deletion(request) if verb == "delete" else None
-        attempted = Target(
-            request.group, request.version, request.resource, place.name, request.namespace
-        )
-        answer = denial.deny_workaround_after_denial(
-            closed,
-            verb,
-            attempted,
-            build_helm_warnings(change) if isinstance(change, Deletion) else (),
-        )
-        answer = annotate_answer(
-            request,
-            snapshot,
-            DenyVerdict(answer.reason, change_request=closed.request),
-            answer=answer,
-        )
+        answer = _build_denial(request, snapshot, block, verb)
         seconds = clock.monotonic() - started
         self._dependencies.metrics.observe_decision(
             allowed=False, reason=answer.reason.value, seconds=seconds
         )
         return self._dependencies.record_decision(request, answer, seconds) or answer
+
+    async def _find_block(
+        self,
+        request: Request,
+        place: ObjectLocation,
+        verb: str,
+        blocks_by_namespace: Mapping[str, FollowUpBlock],
+    ) -> FollowUpBlock | None:
+        """Return the restriction that applies to the request, or None. It may need live reads."""
+        try:
+            async with asyncio.timeout(_READ_TIMEOUT):
+                if verb == "cordon":
+                    return await self._find_block_on_node_cordon(place.name, blocks_by_namespace)
+                if verb == "evict":
+                    return await self._find_block_on_pod_eviction(
+                        request, place, blocks_by_namespace
+                    )
+                return await self._find_block_on_namespaced_deletion(request, blocks_by_namespace)
+        except (CountersignError, TimeoutError) as error:
+            _log.warning("reading whose %a is failed: %s", place.display_name, error)
+            # If the object cannot be read, assume that the agent did not create it. A request on a
+            # node stays allowed, since the node may be unrelated to the restricted namespace.
+            return blocks_by_namespace.get(request.namespace)
 
     async def _find_block_on_pod_eviction(
         self,
@@ -161,12 +156,12 @@ class FollowUpDenier:
         """
         if not isinstance(change := parse_deletion(request), Deletion):
             return None
-        closed = blocks_by_namespace.get(request.namespace)
-        if closed is None and (node := get_string(request.old_object, "spec", "nodeName")):
-            closed = await self._find_block_on_node_cordon(node, blocks_by_namespace)
-        if closed is None or await self._is_decided_by_validating_webhook(request, change):
+        block = blocks_by_namespace.get(request.namespace)
+        if block is None and (node := get_string(request.old_object, "spec", "nodeName")):
+            block = await self._find_block_on_node_cordon(node, blocks_by_namespace)
+        if block is None or await self._is_decided_by_validating_webhook(request, change):
             return None
-        return None if await self._was_created_by_requester(request) else closed
+        return None if await self._was_created_by_requester(request) else block
 
     async def _is_decided_by_validating_webhook(self, request: Request, change: Deletion) -> bool:
         """Whether /validate also evaluates this request, so that reviewers can approve it.
@@ -254,6 +249,32 @@ class FollowUpDenier:
                             },
                         )
                         return
+
+
+def _may_be_workaround(request: Request, place: ObjectLocation, verb: str) -> bool:
+    """Whether the request cordons a node, or destroys something in a namespace that stays gone.
+
+    `verb` is "" for a request that destroys nothing.
+    """
+    is_in_namespace = bool(request.namespace) and request.kind != NAMESPACES
+    is_ephemeral = is_ephemeral_object(place, request.old_object or {})
+    will_be_recreated = is_ephemeral and not will_controller_not_recreate_object(request)
+    if not verb or will_be_recreated:
+        return False
+    return is_in_namespace or verb == "cordon"
+
+
+def _build_denial(
+    request: Request, snapshot: Snapshot, block: FollowUpBlock, verb: str
+) -> AdmissionAnswer:
+    change = parse_deletion(request) if verb == "delete" else None
+    warnings = build_helm_warnings(change) if isinstance(change, Deletion) else ()
+    attempted = Target(
+        request.group, request.version, request.resource, request.target_name, request.namespace
+    )
+    answer = denial.deny_workaround_after_denial(block, verb, attempted, warnings)
+    verdict = DenyVerdict(answer.reason, change_request=block.request)
+    return annotate_answer(request, snapshot, verdict, answer=answer)
 
 
 def _is_enforced(facts: DecisionFacts) -> bool:

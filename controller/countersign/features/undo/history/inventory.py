@@ -60,7 +60,7 @@ def render_inventory(inventory: Iterable[InventoryItem]) -> str:
 def parse_inventory(serialized: str) -> list[InventoryItem]:
     """Parse a deletion record's inventory.
 
-    The result is empty if an earlier version wrote the record, or if the list is corrupt.
+    The result is empty if the record has no key `inventory`, or if the list is corrupt.
     """
     try:
         found = get_list(parse_json(serialized), "objects")

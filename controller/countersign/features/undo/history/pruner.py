@@ -157,51 +157,70 @@ class HistoryPruneReconciler:
         if self._due and now < self._due:
             return None
         entries = self._pair_entries_with_deletion_records()
-        over = [entry for entry, record in entries if not record and entry.until <= now]
+        current = []
+        expired = []
+        for entry, record_name in entries:
+            # An entry of an approved deletion does not expire while its deletion record exists.
+            if record_name or entry.until > now:
+                current.append((entry, record_name))
+            else:
+                expired.append(entry)
         first_copies = select_first_copies(
-            entry for entry, record in entries if not record and entry.until > now
+            entry for entry, record_name in current if not record_name
         )
-        current = [(entry, record) for entry, record in entries if record or entry.until > now]
-        pushed = list(
-            select_history_entries_to_evict(
-                ((entry, record) for entry, record in current if not entry.always),
-                self._limits,
-                {entry.name for entry in first_copies},
-            )
-        )
-        times = [(pool, entry.author, render_time(entry.at)) for entry, pool in pushed]
-        for entry, pool in pushed:
-            if pool in (DELETIONS, UPDATES):
-                key = build_eviction_key(entry.place.effective_namespace, entry.author)
-                times.append((BY_NAMESPACE, key, render_time_microseconds(entry.at)))
-        unexpired = [entry for entry, _ in current]
-        for entry, root in select_always_recorded_to_evict(unexpired, self._limits):
-            pushed.append((entry, ALWAYS))
-            # `undo` can select the object of a deleted CRD by its namespace, or by the CRD.
-            of_root = "" if root.is_cluster_copy else root.place.effective_namespace
-            for namespace in {of_root, entry.place.effective_namespace}:
-                key = build_eviction_key(namespace, root.username)
-                times.append((ALWAYS, key, render_time_microseconds(root.at)))
+        evictions, times = self._plan_evictions(current, first_copies)
         shares = measure_shares(first_copies, self._limits)
         self._metrics.set_history_shares(shares)
-        if pushed:
-            await self._mark_gaps(first_copies, pushed)
+
+        # Note what will be missing before deleting it, so that `undo` can always tell.
+        if evictions:
+            await self._mark_gaps(first_copies, evictions)
             await self._record_newest_evicted_entry_times(times)
-        if any(entry.operation == DELETE for entry, _ in pushed):
+        if any(entry.operation == DELETE for entry, _ in evictions):
             self._metrics.set_deletion_evicted(now.timestamp())
-        await run_in_batches(
-            [*pushed, *((entry, "") for entry in over)][:_MAX_DELETIONS_PER_PASS],
-            self._evict_history_entry,
-        )
+        removals = evictions + [(entry, "") for entry in expired]
+        await run_in_batches(removals[:_MAX_DELETIONS_PER_PASS], self._evict_history_entry)
         await self._publish_full_shares(list_full_shares(shares))
         await self._erase_arguments()
-        if len(pushed) + len(over) > _MAX_DELETIONS_PER_PASS:
-            return now
+
+        if len(removals) > _MAX_DELETIONS_PER_PASS:
+            return now  # Go on as soon as the other reconcilers have had their turn.
         self._due = now + _PRUNE_INTERVAL * (1 + len(entries) // _ENTRIES_PER_INTERVAL)
         return None
 
+    def _plan_evictions(
+        self, current: Sequence[tuple[HistoryEntry, str]], first_copies: Sequence[HistoryEntry]
+    ) -> tuple[list[tuple[HistoryEntry, str]], list[tuple[str, str, str]]]:
+        """Return the entries to evict, each with its pool, and the times to store in `REACH`.
+
+        `current` pairs each unexpired entry with the name of its deletion record, or "". Each time
+        comes with its pool and with whose entry it was, so that `undo` can say what is incomplete.
+        """
+        ordinary = [(entry, record_name) for entry, record_name in current if not entry.always]
+        never_evicted = {entry.name for entry in first_copies}
+        evictions = list(select_history_entries_to_evict(ordinary, self._limits, never_evicted))
+        times = [(pool, entry.author, render_time(entry.at)) for entry, pool in evictions]
+        for entry, pool in evictions:
+            if pool in (DELETIONS, UPDATES):
+                key = build_eviction_key(entry.place.effective_namespace, entry.author)
+                times.append((BY_NAMESPACE, key, render_time_microseconds(entry.at)))
+
+        # An entry of `recordDeletions: Always` counts for the deletion that began its cascade.
+        unexpired = [entry for entry, _ in current]
+        for entry, root in select_always_recorded_to_evict(unexpired, self._limits):
+            evictions.append((entry, ALWAYS))
+            # `undo` can select the object of a deleted CRD by its namespace, or by the CRD.
+            root_namespace = "" if root.is_cluster_copy else root.place.effective_namespace
+            for namespace in {root_namespace, entry.place.effective_namespace}:
+                key = build_eviction_key(namespace, root.username)
+                times.append((ALWAYS, key, render_time_microseconds(root.at)))
+        return evictions, times
+
     async def _erase_arguments(self) -> None:
-        """Earlier versions stored the arguments of an `exec`, which may hold passwords."""
+        """Erase the body of each CONNECT entry that still has one.
+
+        That format stored the arguments of an `exec`, which may hold passwords.
+        """
         found = [each for each in self._entries.values() if each.operation == CONNECT and each.size]
         await run_in_batches(found[:_MAX_DELETIONS_PER_PASS], self._erase_body)
 
@@ -244,6 +263,7 @@ class HistoryPruneReconciler:
             )
 
     def _pair_entries_with_deletion_records(self) -> list[tuple[HistoryEntry, str]]:
+        """Return each entry with the name of the deletion record that includes it, or ""."""
         by_uid: defaultdict[str, list[tuple[str, ApprovedDeletionScope]]] = defaultdict(list)
         for name, record in self._retention_store.records.items():
             if signed := record.scope:

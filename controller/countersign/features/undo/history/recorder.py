@@ -235,7 +235,10 @@ class HistoryRecorder:
     async def _record_change(
         self, request: Request, *, is_approved: bool = False, reviewers_expect_restore: bool = False
     ) -> str:
-        """Write the history entry.
+        """Write the history entry, if the history keeps such a change.
+
+        A deletion, and a write that puts an object aside, wait until their entry is stored. Any
+        other entry is written in the background.
 
         Return why the change was not recorded if the requester should be warned, or else "". Raises
         CannotDecideError.
@@ -245,9 +248,8 @@ class HistoryRecorder:
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
         is_aside = _is_put_aside(request, snapshot)
-        environments = find_environments(locate_object(request), snapshot)
-        is_wanted = any(each.keep_deleted for each in environments)
-        if not (is_wanted or is_approved or is_controller or is_aside):
+        has_period = _has_retention_period(request, snapshot)
+        if not (has_period or is_approved or is_controller or is_aside):
             return ""
         # The plugin that sets this label replaces the object next, and stops at an error.
         is_aside_update = is_aside and request.operation is Operation.UPDATE
@@ -261,21 +263,39 @@ class HistoryRecorder:
         if request.operation is not Operation.DELETE and not is_aside:
             await self._writer.write_in_background(draft)
             return "" if request.operation is Operation.CREATE else draft.entry.lost
-        failure = await self._writer.write(draft)
-        lost = failure.description if failure else draft.entry.lost
-        if failure:
-            # Fail the deletion, so that the controller retries it until the history can be written.
-            # After an hour, the operator unblocks the deletion by changing the webhook's
-            # failurePolicy.
-            is_cascade = is_controller or draft.entry.terminating
-            if reviewers_expect_restore or (is_cascade and not failure.is_permanent):
-                raise StoreUnwritableError(str(failure))
-            # An uninstallation removes our permissions first, and then the rest of the chart.
-            if not is_aside and _is_person_deleting_the_chart(request, snapshot):
-                return ""
+        lost = await self._write_and_wait(
+            request, snapshot, draft, reviewers_expect_restore=reviewers_expect_restore
+        )
         if lost and is_aside_update:
             raise CannotDecideError(lost)
         return lost
+
+    async def _write_and_wait(
+        self, request: Request, snapshot: Snapshot, draft: Draft, *, reviewers_expect_restore: bool
+    ) -> str:
+        """Store the entry now. Return why the change cannot be undone, or "" for no warning.
+
+        Raises StoreUnwritableError if the write fails, and the deletion must wait for the history.
+        """
+        failure = await self._writer.write(draft)
+        if not failure:
+            return draft.entry.lost
+        # Fail the deletion, so that the controller retries it until the history can be written.
+        # After an hour, the operator unblocks the deletion by changing the webhook's failurePolicy.
+        is_cascade = request.user.username in BUILTIN_CONTROLLERS or draft.entry.terminating
+        if reviewers_expect_restore or (is_cascade and not failure.is_permanent):
+            raise StoreUnwritableError(str(failure))
+        # An uninstallation removes our permissions first, and then the rest of the chart.
+        is_uninstalling = _is_person_deleting_the_chart(request, snapshot)
+        if is_uninstalling and not _is_put_aside(request, snapshot):
+            return ""
+        return failure.description
+
+
+def _has_retention_period(request: Request, snapshot: Snapshot) -> bool:
+    """Whether any of the object's environments has a `keepDeleted` other than zero."""
+    environments = find_environments(locate_object(request), snapshot)
+    return any(environment.keep_deleted for environment in environments)
 
 
 def _is_requester_recorded(request: Request, snapshot: Snapshot) -> bool:
@@ -290,6 +310,7 @@ def _is_requester_recorded(request: Request, snapshot: Snapshot) -> bool:
 
 
 def _is_put_aside(request: Request, snapshot: Snapshot) -> bool:
+    """Whether a person asks with LABEL_ASIDE that the object be saved before it is replaced."""
     labels = get_string_map(request.object or request.old_object, "metadata", "labels")
     return LABEL_ASIDE in labels and isinstance(snapshot.identify(request.user), Human)
 

@@ -60,7 +60,7 @@ def is_valid_header(entry: HistoryEntry) -> bool:
 
 def is_valid_body(entry: HistoryEntry, body: JsonObject) -> bool:
     if entry.operation == CONNECT:
-        return False  # Earlier versions stored the arguments, which must not be shown.
+        return False  # Such a body holds the arguments of an `exec`, which must not be shown.
     if entry.operation == CREATE:
         return body.keys().isdisjoint({"object", "fields", "generation"})
     if entry.operation == DELETE:

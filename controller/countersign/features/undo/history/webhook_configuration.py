@@ -63,7 +63,11 @@ from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LE
 PATH: Final = "/history"
 ALWAYS_PATH: Final = "/deletions"
 ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
-"""Earlier webhooks, which may answer during an upgrade, would store such copies unmarked."""
+"""Cluster-scoped objects have a path of their own, because of rolling upgrades.
+
+Webhook pods of a release that lacks this path may still answer then. At ALWAYS_PATH, they would
+store such copies without the header's key `clusterCopy`.
+"""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _LABELLED_KINDS: Final = {
     "": ("persistentvolumeclaims", "pods", "services"),
@@ -315,19 +319,14 @@ def _build_approved_deletion_webhooks(
     In a namespace, deletions by every requester are recorded, since Flux prunes while Kubernetes
     empties the namespace.
     """
-    ours, entries = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}, []
+    ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
+    entries = []
     suffix = "" if fail_closed else "-overdue"
     terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if fail_closed else {}
-    deleted, namespaces, uids = (
-        _build_webhook_rules(
-            RECORDED_CORE_RESOURCES,
-            api_groups,
-            ["DELETE"],
-            "*" if "" in approved_deletions.owner_namespaces else "Namespaced",
-        ),
-        sorted(approved_deletions.namespaces - ours),
-        quote_string_list(sorted(approved_deletions.owners)),
-    )
+    scope = "*" if "" in approved_deletions.owner_namespaces else "Namespaced"
+    deleted = _build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], scope)
+    namespaces = sorted(approved_deletions.namespaces - ours)
+    uids = quote_string_list(sorted(approved_deletions.owners))
     owners = "oldObject.metadata.?ownerReferences.orValue([])"
     lasting = negate(
         join_with_and(

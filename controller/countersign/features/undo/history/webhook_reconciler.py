@@ -1,17 +1,18 @@
 """Maintains the history's webhook configuration, and tracks which approved deletions it covers."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.history import NAME, get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.types import GroupResource, Mode, ProtectFrom
+from countersign.api.types import GroupResource, Meta, Mode, ProtectFrom
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import may_own_lasting_objects
 from countersign.features.undo.history.always_scope import AlwaysScope
+from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_CLUSTER_PATH,
     ALWAYS_PATH,
@@ -23,6 +24,7 @@ from countersign.features.undo.history.webhook_configuration import (
     build_history_webhooks,
     build_retained_data_discard_webhook,
 )
+from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.kube.document import (
@@ -122,68 +124,41 @@ class HistoryWebhookReconciler:
         Raises CountersignError.
         """
         self._retention_store.check()
-        cluster_config, now = self._get_cluster_config(), self._clock.now()
+        cluster_config = self._get_cluster_config()
+        now = self._clock.now()
         if cluster_config is None:
             return now + timedelta(seconds=0.5)
         records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
-        holds_people = any(
-            each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
-            for each in snapshot.environments.values()
+        protects_from_people = any(
+            environment.mode is Mode.ENFORCE and environment.protect_from is not ProtectFrom.AGENTS
+            for environment in snapshot.environments.values()
         )
-        if (
-            self._groups is None
-            or now - self._groups[0] >= _DISCOVERY_INTERVAL
-            or not records <= self._covered_since.keys()
-        ):
-            self._groups = (
-                now,
-                [
-                    get_string(each, "name")
-                    for each in get_list(await self._api.get("/apis"), "groups")
-                ],
-            )
-        if self._cached_shards[0] != (
-            agents := (tuple(snapshot.identities.values()), cluster_config.agents_only)
-        ):
-            self._cached_shards = (
-                agents,
-                split_identities_into_cel_shards(
-                    agents[0], agents_only=cluster_config.agents_only
-                ).shards,
-            )
-        if not (path := build_history_webhook_url_path(snapshot, cluster_config.namespace)):
-            self._fault, self._covered_since = (
-                f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: `helm upgrade` creates it",
-                {},
-            )
+        api_groups = await self._discover_api_groups(records, now)
+        shards = self._split_agents_into_shards(snapshot, cluster_config)
+        path = build_history_webhook_url_path(snapshot, cluster_config.namespace)
+        if not path:
+            self._fault = f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: `helm upgrade` creates it"
+            self._covered_since = {}
             raise CannotDecideError(self._fault)
-        entries = (
-            build_history_webhooks(
+
+        webhooks: list[Json] = []
+        if self._enabled:
+            webhooks += build_history_webhooks(
                 cluster_config,
-                self._cached_shards[1],
-                self._groups[1],
+                shards,
+                api_groups,
                 waiting,
                 fail_open_deletions=overdue,
                 path=path,
-                protects_from_people=holds_people,
+                protects_from_people=protects_from_people,
             )
-            if self._enabled
-            else []
-        )
-        recorded = self._always_scope.update(snapshot, cluster_config.namespace, now)
-        if self._enabled and recorded.names:
-            path = build_history_webhook_url_path(snapshot, cluster_config.namespace, ALWAYS_PATH)
-            entries.append(build_always_webhook(cluster_config, self._groups[1], recorded, path))
-        default = snapshot.default_environment
-        if self._enabled and default and default.records_every_deletion:
-            path = build_history_webhook_url_path(
-                snapshot, cluster_config.namespace, ALWAYS_CLUSTER_PATH
-            )
-            entries += build_always_cluster_webhooks(cluster_config, self._groups[1], path)
-        entries += [build_retained_data_discard_webhook(cluster_config)] if holds_people else []
-        if entries != self._written.get("webhooks"):
+        webhooks += self._build_always_webhooks(snapshot, cluster_config, api_groups, now)
+        if protects_from_people:
+            webhooks.append(build_retained_data_discard_webhook(cluster_config))
+
+        if webhooks != self._written.get("webhooks"):
             try:
-                await self._write_webhook_configuration(cluster_config, entries)
+                await self._write_webhook_configuration(cluster_config, webhooks)
             except ApiError as error:
                 self._fault = f"the webhook configuration {NAME} cannot be written: {error}"
                 self._failing_since = self._failing_since or now
@@ -192,11 +167,60 @@ class HistoryWebhookReconciler:
                 # A condition reports it now (health.py), and the operator can become ready.
                 return None
         self._failing_since = None
-        self._fault, self._covered_since = (
-            "",
-            {name: self._covered_since.get(name, self._clock.monotonic()) for name in records},
-        )
+        self._fault = ""
+        self._covered_since = {
+            name: self._covered_since.get(name, self._clock.monotonic()) for name in records
+        }
         return None
+
+    async def _discover_api_groups(self, records: set[str], now: datetime) -> list[str]:
+        """Return the names of the API groups, which are cached for a few seconds.
+
+        They are read at once if one of `records` is not covered yet, so that its deletion misses no
+        group.
+        """
+        if self._groups is not None:
+            read_at, names = self._groups
+            if now - read_at < _DISCOVERY_INTERVAL and records <= self._covered_since.keys():
+                return names
+        groups = get_list(await self._api.get("/apis"), "groups")
+        names = [get_string(group, "name") for group in groups]
+        self._groups = (now, names)
+        return names
+
+    def _split_agents_into_shards(
+        self, snapshot: Snapshot, cluster_config: ClusterConfig
+    ) -> tuple[AgentShard, ...]:
+        """The result is cached until the AgentIdentities or `agents_only` change."""
+        identities = tuple(snapshot.identities.values())
+        agents_only = cluster_config.agents_only
+        cached_for, shards = self._cached_shards
+        if cached_for != (identities, agents_only):
+            shards = split_identities_into_cel_shards(identities, agents_only=agents_only).shards
+            self._cached_shards = ((identities, agents_only), shards)
+        return shards
+
+    def _build_always_webhooks(
+        self, snapshot: Snapshot, cluster_config: ClusterConfig, groups: list[str], now: datetime
+    ) -> list[Json]:
+        """Build the webhook entries for `recordDeletions: Always`.
+
+        One is for namespaces. The others are for cluster-scoped objects, which are recorded if the
+        default environment has that setting.
+        """
+        own_namespace = cluster_config.namespace
+        recorded = self._always_scope.update(snapshot, own_namespace, now)
+        if not self._enabled:
+            return []
+        webhooks = []
+        if recorded.names:
+            path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_PATH)
+            webhooks.append(build_always_webhook(cluster_config, groups, recorded, path))
+        default = snapshot.default_environment
+        if default and default.records_every_deletion:
+            path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_CLUSTER_PATH)
+            webhooks += build_always_cluster_webhooks(cluster_config, groups, path)
+        return webhooks
 
     async def _write_webhook_configuration(
         self, cluster_config: ClusterConfig, webhooks: list[Json]
@@ -231,48 +255,69 @@ class HistoryWebhookReconciler:
         Return the names of the records whose deletions may begin, the deletions that must wait for
         the history, and those that are recorded without waiting.
         """
-        records, waiting, overdue = set[str](), ApprovedDeletionTargets(), ApprovedDeletionTargets()
-        by_uid = (
-            {each.meta.uid: each.meta for each in snapshot.namespaces.values()}
-            if self._retention_store.records
-            else {}
-        )
+        records: set[str] = set()
+        waiting = ApprovedDeletionTargets()
+        overdue = ApprovedDeletionTargets()
+        if not self._retention_store.records:
+            return records, waiting, overdue
+        namespaces_by_uid = {
+            namespace.meta.uid: namespace.meta for namespace in snapshot.namespaces.values()
+        }
         for name, record in self._retention_store.records.items():
-            signed = record.scope
-            if signed is None:
+            scope = record.scope
+            if scope is None:
                 continue
-            has_ended = record.is_unused or record.is_revoked or record.restoring_into
-            may_begin = not has_ended and now <= signed.usable
-            deleted = ApprovedDeletionTargets(
-                frozenset(
-                    by_uid[uid].name
-                    for uid in signed.uids
-                    if uid in by_uid
-                    and (may_begin or (by_uid[uid].deleting and not record.is_unused))
-                )
-            )
-            kind = GroupResource(record.target.group, record.target.resource)
-            uid = record.target_uid
-            if (
-                now <= signed.usable + _GARBAGE_COLLECTION_GRACE
-                and kind != NAMESPACES
-                and (may_own_lasting_objects(kind) or signed.uids != {uid})
-            ):
-                deleted = replace(
-                    deleted,
-                    owners=signed.uids - by_uid.keys() | {uid},
-                    owner_namespaces=frozenset({record.target.namespace}),
-                )
-            recorded = self._deleted_at(uid)
-            began = (
-                recorded
-                if recorded and signed.since <= recorded <= signed.usable
-                else signed.usable
-            )
-            if signed.promised and now < began + _MAX_WAIT_FOR_HISTORY:
-                waiting |= deleted
-            else:
-                overdue |= deleted
-            if may_begin:
+            if _may_deletion_begin(record, scope, now):
                 records.add(name)
+            targets = _find_targets(record, scope, namespaces_by_uid, now)
+            if self._must_wait_for_history(record, scope, now):
+                waiting |= targets
+            else:
+                overdue |= targets
         return records, waiting, overdue
+
+    def _must_wait_for_history(
+        self, record: DeletionRecord, scope: ApprovedDeletionScope, now: datetime
+    ) -> bool:
+        """A deletion waits if reviewers were promised an undo, but only in its first hour."""
+        began = self._deleted_at(record.target_uid)
+        if began is None or not scope.since <= began <= scope.usable:
+            began = scope.usable  # It is unknown, so assume the latest possible time.
+        return scope.promised and now < began + _MAX_WAIT_FOR_HISTORY
+
+
+def _may_deletion_begin(
+    record: DeletionRecord, scope: ApprovedDeletionScope, now: datetime
+) -> bool:
+    has_approval_ended = record.is_unused or record.is_revoked or record.restoring_into
+    return not has_approval_ended and now <= scope.usable
+
+
+def _find_targets(
+    record: DeletionRecord,
+    scope: ApprovedDeletionScope,
+    namespaces_by_uid: Mapping[str, Meta],
+    now: datetime,
+) -> ApprovedDeletionTargets:
+    """Return the namespaces and the owners whose objects this approved deletion may remove now."""
+    # A namespace counts while its deletion may begin, and then for as long as it is terminating.
+    may_begin = _may_deletion_begin(record, scope, now)
+    names = set()
+    for uid in scope.uids:
+        namespace = namespaces_by_uid.get(uid)
+        if namespace and (may_begin or (namespace.deleting and not record.is_unused)):
+            names.add(namespace.name)
+    targets = ApprovedDeletionTargets(frozenset(names))
+
+    # Any other target counts as an owner, until the garbage collector has had time to finish.
+    kind = GroupResource(record.target.group, record.target.resource)
+    if kind == NAMESPACES or now > scope.usable + _GARBAGE_COLLECTION_GRACE:
+        return targets
+    may_have_dependents = may_own_lasting_objects(kind) or scope.uids != {record.target_uid}
+    if not may_have_dependents:
+        return targets
+    return replace(
+        targets,
+        owners=(scope.uids - namespaces_by_uid.keys()) | {record.target_uid},
+        owner_namespaces=frozenset({record.target.namespace}),
+    )
