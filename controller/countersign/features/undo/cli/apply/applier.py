@@ -47,7 +47,7 @@ _STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctr
 def apply_plan(
     context: Context, plan: Plan, journal: UndoJournal
 ) -> Mapping[ObjectLocation, UndoStep]:
-    """Returns the steps that failed. Each was reported when it did."""
+    """Returns the steps that failed. Each failure was printed when it happened."""
     writer = Writer(context, journal, plan.steps)
 
     def stop() -> None:
@@ -75,8 +75,9 @@ def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Wri
     for step in plan.steps:
         if step.action is UndoAction.CANNOT:
             writer.fail(step, *step.obstacles)
-    steps = writer.wait_for_free_names([each for each in plan.steps if each.writes])
+    steps = writer.wait_for_free_names([step for step in plan.steps if step.writes])
     namespaces = _create_namespaces(context, plan, writer, steps)
+    _require_namespaces(plan, writer, steps, namespaces)
     for record in plan.records:
         if not was_requested(record, namespaces):
             request_volumes(context.cluster, record, namespaces)
@@ -97,7 +98,10 @@ def _apply_around_webhooks(
     steps: Sequence[UndoStep],
     namespaces: Mapping[str, str],
 ) -> None:
-    """What a restored webhook must see goes through the stages after the rest (webhooks.py)."""
+    """Applies the steps in two rounds if a restored webhook must admit some of them (webhooks.py).
+
+    The first round restores the webhook. The second begins once the webhook answers.
+    """
     late = select_late_steps(steps, list_restored_callbacks(plan.steps))
     places = {step.place for step in late}
     early = [step for step in steps if step.place not in places]
@@ -115,7 +119,7 @@ def _apply_stages(
     steps: Sequence[UndoStep],
     namespaces: Mapping[str, str],
 ) -> None:
-    """Of several steps for one object, the last one counts."""
+    """Applies the steps stage by stage. Of several steps for one object, it applies the last."""
     steps = list({step.place: step for step in steps}.values())
     for stage in Stage:
         batch = [step for step in writer.drop_failed(steps) if find_stage(step) is stage]
@@ -137,7 +141,7 @@ def _apply_stages(
 
 
 def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """The steps that restore their PVCs, which they would otherwise create empty."""
+    """Returns the steps that restore the workloads' PVCs. A workload would create them empty."""
     claims = []
     for step in steps:
         if step.is_claim and any(may_use_claim(user.wanted, step.place) for user in workloads):
@@ -149,36 +153,55 @@ def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) ->
 def _create_namespaces(
     context: Context, plan: Plan, writer: Writer, steps: Sequence[UndoStep]
 ) -> dict[str, str]:
-    """Returns the UIDs of the namespaces into which something can be restored, by name."""
+    """Creates the namespaces that the plan needs, unless they exist.
+
+    Returns the UID of each of the plan's namespaces by its name. It leaves out those that are still
+    absent, are terminating, or cannot be read.
+    """
     found = read_live_objects(context.cluster, plan.namespaces)
     missing = [place for place in found if not found[place]]
-    planned = {each.place: each for each in steps}
-    bare = {"apiVersion": "v1", "kind": "Namespace"}
-    creations = [
-        planned.get(each) or UndoStep(UndoAction.RESTORE, each, (), bare, {}) for each in missing
-    ]
+    planned = {step.place: step for step in steps}
+    creations = []
+    for place in missing:
+        if place in planned:
+            creations.append(planned[place])
+        else:  # The plan has no copy of it, so it is created without labels and annotations.
+            bare = {"apiVersion": "v1", "kind": "Namespace"}
+            creations.append(UndoStep(UndoAction.RESTORE, place, (), bare, {}))
     writer.apply(creations)
     found = {**found, **read_live_objects(context.cluster, missing)}
     for step in writer.drop_failed(creations):
         if is_deleted(found[step.place]):
             writer.fail(step, StepCause.DELETED_AGAIN.of())
-    usable = (each for each in found.values() if each and not is_terminating(each))
-    uids = {get_name(each): get_uid(each) for each in usable}
-    if any(name not in uids for each in plan.records for name in each.namespaces):
-        raise CountersignError(
-            "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
-        )
-    for step in steps:
-        is_homeless = step.place.namespace and step.place.namespace not in uids
-        if is_homeless and step.action is UndoAction.RESTORE:
-            writer.fail(step, StepCause.NO_NAMESPACE.of())
+    uids = {}
+    for namespace in found.values():
+        if namespace and not is_terminating(namespace):
+            uids[get_name(namespace)] = get_uid(namespace)
     return uids
+
+
+def _require_namespaces(
+    plan: Plan, writer: Writer, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
+) -> None:
+    """Fails each step that would restore an object outside the usable `namespaces`.
+
+    If one of the plan's deletion records lacks a namespace, the whole undo stops instead.
+    """
+    for record in plan.records:
+        if any(name not in namespaces for name in record.namespaces):
+            raise CountersignError(
+                "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
+            )
+    for step in steps:
+        lacks_namespace = step.place.namespace and step.place.namespace not in namespaces
+        if lacks_namespace and step.action is UndoAction.RESTORE:
+            writer.fail(step, StepCause.NO_NAMESPACE.of())
 
 
 def _find_approvals_to_revoke(
     context: Context, journal: UndoJournal, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
 ) -> list[DeletionRecord]:
-    """Those with which their requester could delete the restored objects again."""
+    """Returns the records whose approvals would let the requester delete the objects again."""
     written = {get_uid(each.live) for each in steps}
     touched = {*namespaces.values(), *written}
     return [
@@ -192,7 +215,10 @@ def _find_approvals_to_revoke(
 
 
 def _wait_for_definitions(context: Context, steps: Sequence[UndoStep]) -> None:
-    """A new CRD is not served at once. If it never is, its objects report the error."""
+    """Waits until the API server serves the restored CRDs, which takes a moment.
+
+    A timeout is no error here, because the steps of the CRD's objects then fail with their own.
+    """
     definitions = [
         step.place for step in steps if step.place.qualified_resource == DEFINITIONS and step.wanted
     ]
@@ -210,7 +236,7 @@ def _wait_for_definitions(context: Context, steps: Sequence[UndoStep]) -> None:
 
 
 def _wait_for_quotas(context: Context, steps: Sequence[UndoStep]) -> None:
-    """A new ResourceQuota limits nothing until Kubernetes has written its status."""
+    """Waits until each restored ResourceQuota has a status, since it limits nothing before that."""
     quotas = [each.place for each in steps if each.place.qualified_resource == "resourcequotas"]
 
     def are_in_force() -> bool:

@@ -23,7 +23,7 @@ _RESTRICTING_KINDS: Final = (
 class Stage(Enum):
     NAMESPACES = auto()
     CLAIMS = auto()
-    """They come before anything that would create them empty."""
+    """PVCs come before the workloads and operators that would create them empty."""
     DELETIONS_AND_DEFINITIONS = auto()
     CONFIGURATION = auto()
     """Secrets come before their owners, which would otherwise generate new passwords."""
@@ -33,9 +33,9 @@ class Stage(Enum):
     CUSTOM_RESOURCES = auto()
     WORKLOADS = auto()
     WEBHOOKS = auto()
-    """APIServices and admission policies too. Any of them could block the stages before."""
+    """Webhooks, APIServices and admission policies come late, as they could block other writes."""
     HELM_REVISIONS = auto()
-    """They are deleted last, so that an interrupted undo still knows that it concerns Helm."""
+    """Helm's revisions are deleted last, so that an interrupted undo finds them when it resumes."""
 
 
 def find_stage(step: UndoStep) -> Stage:
@@ -59,20 +59,37 @@ def find_stage(step: UndoStep) -> Stage:
 
 
 def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> StepNote | None:
-    """Why the step's object must not be created, after these steps have failed."""
+    """Returns why the step must be skipped because of the `failed` steps, or None if it can go on.
+
+    1. The CRD of its object is absent, and could not be restored.
+    2. A PVC that its object may use could not be restored, so its pods would lack their data.
+    3. Something that restricts the pods in its namespace, such as a NetworkPolicy, is absent and
+       could not be restored.
+
+    Rules 2 and 3 apply only if the step creates a workload, or a custom resource, whose operator
+    may start pods.
+    """
+    # 1.
     for other in failed:
-        is_definition = other.place.qualified_resource == DEFINITIONS and not other.live
-        if is_definition and other.place.name == step.place.qualified_resource:
+        is_absent_definition = other.place.qualified_resource == DEFINITIONS and not other.live
+        if is_absent_definition and other.place.name == step.place.qualified_resource:
             return StepCause.NO_DEFINITION.of()
     starts_pods = find_stage(step) in (Stage.CUSTOM_RESOURCES, Stage.WORKLOADS)
     if step.action is not UndoAction.RESTORE or not starts_pods:
         return None
-    deleted = [each for each in failed if each.recreates]
-    claims = [each.place for each in deleted if each.is_claim]
-    if needed := [each.namespaced_name for each in claims if may_use_claim(step.wanted, each)]:
-        return StepCause.NO_DATA.of(sorted(needed))
-    for other in deleted:
-        is_beside = other.place.namespace == step.place.namespace
-        if is_beside and not other.live and find_stage(other) is Stage.POD_RESTRICTIONS:
+    not_restored = [other for other in failed if other.recreates]
+    # 2.
+    if claims := _name_claims_used_by(step, not_restored):
+        return StepCause.NO_DATA.of(claims)
+    # 3.
+    for other in not_restored:
+        is_absent_here = other.place.namespace == step.place.namespace and not other.live
+        if is_absent_here and find_stage(other) is Stage.POD_RESTRICTIONS:
             return StepCause.UNRESTRICTED.of(other.place.display_name)
     return None
+
+
+def _name_claims_used_by(step: UndoStep, others: Sequence[UndoStep]) -> list[str]:
+    """Returns NAMESPACE/NAME of each PVC among the `others` that the step's object may use."""
+    claims = [other.place for other in others if other.is_claim]
+    return sorted(claim.namespaced_name for claim in claims if may_use_claim(step.wanted, claim))

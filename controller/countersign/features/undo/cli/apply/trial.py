@@ -1,7 +1,8 @@
 """`--dry-run`: sends a plan's writes as server-side dry runs, in the order of the real run.
 
-Dry runs do not add up: each meets the cluster as it is now. So a refusal that an earlier step may
-remove proves nothing, and its step counts as not tried.
+A dry run stores nothing, so each write meets the cluster as it is now, without the effects of the
+earlier steps. For example, a custom resource is rejected if the plan has yet to restore its CRD.
+Such an error says nothing about the real run, so its step counts as not tried.
 """
 
 from collections.abc import Sequence
@@ -39,7 +40,7 @@ from countersign.kube.document import get_string
 
 class TriedPlan(NamedTuple):
     plan: Plan
-    """Its steps have the refusals as obstacles."""
+    """Each step that would fail has the reason as an obstacle."""
     untried: Sequence[ObjectLocation]
 
 
@@ -141,7 +142,7 @@ class _Trial:
         except MALFORMED_DATA_ERRORS:
             self._refuse(step, StepCause.MALFORMED.of())
         except KubectlError as error:
-            if self._may_be_removed_earlier(step, error):
+            if self._may_succeed_in_real_run(step, error):
                 self.untried.add(step.place)
             else:
                 self._refuse(step, explain_error(error))
@@ -160,28 +161,51 @@ class _Trial:
             else:
                 self._refuse(step, StepCause.IMMUTABLE_FIELDS.of())
 
-    def _may_be_removed_earlier(self, step: UndoStep, refusal: KubectlError) -> bool:
-        """Whether the real run may not meet this refusal."""
-        if refusal.is_conflict:  # The name is not free yet, or the real run plans the step again.
+    def _may_succeed_in_real_run(self, step: UndoStep, error: KubectlError) -> bool:
+        """Whether the plan's other writes may remove the cause of this error of a dry run."""
+        if error.is_conflict:  # The name is not free yet, or the real run plans the step again.
             return True
         others = [other for other in self._list_writes() if other.place != step.place]
-        beside = [
-            other for other in others if other.place.effective_namespace == step.place.namespace
-        ]
-        if refusal.is_not_found:
+        if error.is_not_found:  # Another step may restore what is missing, such as the CRD.
             return any(other.action is UndoAction.RESTORE for other in others)
-        if is_quota_denial(refusal.status):
-            changed = {
-                other.place.resource for other in beside if other.action is not UndoAction.RESTORE
-            }
-            return not changed.isdisjoint((step.place.resource, "resourcequotas"))
-        if is_call_failure(refusal):
+        if is_quota_denial(error.status):
+            return any(_may_free_quota(other, step) for other in others)
+        if is_call_failure(error):  # A workload of the plan may be the backend of the webhook.
             return any(find_stage(other) is Stage.WORKLOADS for other in others)
-        if step.place.group == RBAC and get_string(step.wanted, "roleRef", "name"):
-            role = get_string(step.wanted, "roleRef", "name")
-            if any(other.place.group == RBAC and other.place.name == role for other in others):
-                return "not currently held" in refusal.status.message
-        # A policy may select by the namespace's labels, or take its parameters from an object.
-        is_relabelled = any(not other.place.namespace for other in beside)
-        lacks_parameters = "no params found" in refusal.status.message and bool(others)
-        return not refusal.is_rbac_denial and (is_relabelled or lacks_parameters)
+        if any(_binds_role(step, other) for other in others):
+            # The API server has checked the binding against the live role, and not the plan's.
+            return "not currently held" in error.status.message
+        if error.is_rbac_denial:
+            return False
+        # An admission policy may take its parameters from an object that another step writes.
+        if others and "no params found" in error.status.message:
+            return True
+        # It may also select by the namespace's labels.
+        return any(_may_relabel_namespace(other, step) for other in others)
+
+
+def _may_free_quota(other: UndoStep, step: UndoStep) -> bool:
+    """Whether `other` may make room in a ResourceQuota that has denied `step`.
+
+    It may if it changes or deletes a quota in that namespace, or an object of the same kind there.
+    """
+    if other.place.effective_namespace != step.place.namespace:
+        return False
+    is_relevant = other.place.resource in (step.place.resource, "resourcequotas")
+    return is_relevant and other.action is not UndoAction.RESTORE
+
+
+def _binds_role(binding: UndoStep, role: UndoStep) -> bool:
+    """Whether both are RBAC objects, and the `roleRef` of the first has the name of the second."""
+    if binding.place.group != RBAC or role.place.group != RBAC:
+        return False
+    name = get_string(binding.wanted, "roleRef", "name")
+    return bool(name) and role.place.name == name
+
+
+def _may_relabel_namespace(other: UndoStep, step: UndoStep) -> bool:
+    """Whether `other` writes the Namespace that `step` is in.
+
+    If `step` is cluster-scoped, any cluster-scoped object but a Namespace counts.
+    """
+    return not other.place.namespace and other.place.effective_namespace == step.place.namespace
