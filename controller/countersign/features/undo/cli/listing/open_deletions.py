@@ -1,6 +1,7 @@
 """Finds the deletions of `recordDeletions: Always` of which something is left to restore.
 
-The functions raise KubectlError.
+Such a deletion is called *open*. A *root* is a deletion that no other one caused, and its *cascade*
+is the root with all that it caused. The functions raise KubectlError.
 """
 
 from collections.abc import Sequence
@@ -34,7 +35,37 @@ def list_open_roots(
     cascades: Cascades,
     records: Sequence[DeletionRecord],
 ) -> list[HistoryEntry]:
-    """Returns the open deletions that no other caused, and that none of the records includes."""
+    """Returns the roots that the list offers to restore, besides the deletions of the `records`.
+
+    A root is offered if its object is absent, terminating or unreadable. If a newer object has its
+    name, it is offered unless every object of its cascade has been replaced (`_find_replaced`).
+    """
+    open_entries = _find_open_cascades(history, cascades, records)
+    for hook in find_finished_hooks(reader, history, list(open_entries)):
+        del open_entries[hook]
+    live = try_reading_live_objects(cluster, (root.place for root in open_entries)).found
+    absent = []
+    recreated = []
+    maybe_replaced = []
+    for root, entries in open_entries.items():
+        found = live[root.place]
+        if not found or is_deleted(found):
+            absent.append(root)
+        elif get_uid(found) != root.uid:  # With the same UID, the deletion never took place.
+            recreated.append(root)
+            maybe_replaced += entries
+    replaced = _find_replaced(cluster, reader, history, maybe_replaced)
+    not_replaced = [root for root in recreated if not replaced.issuperset(open_entries[root])]
+    return absent + not_replaced
+
+
+def _find_open_cascades(
+    history: History, cascades: Cascades, records: Sequence[DeletionRecord]
+) -> dict[HistoryEntry, list[HistoryEntry]]:
+    """Returns the open deletions of each cascade by its root, if `Always` has recorded one of them.
+
+    It leaves out Kubernetes' own housekeeping, and the roots that belong to one of the `records`.
+    """
     open_entries = {}
     for root in cascades.roots:
         entries = [entry for entry in cascades.expand([root]) if is_open(history, entry)]
@@ -42,32 +73,25 @@ def list_open_roots(
             continue
         if not any(record.includes(root) for record in records):
             open_entries[root] = entries
-    for hook in find_finished_hooks(reader, history, list(open_entries)):
-        del open_entries[hook]
-    live = try_reading_live_objects(cluster, (root.place for root in open_entries)).found
-    absent = []
-    recreated = []
-    doubtful = []
-    for root, entries in open_entries.items():
-        found = live[root.place]
-        if not found or is_deleted(found):
-            absent.append(root)
-        elif get_uid(found) != root.uid:  # Otherwise it has survived the attempt.
-            recreated.append(root)
-            doubtful += entries
-    replaced = _find_replaced(cluster, reader, history, doubtful)
-    return absent + [root for root in recreated if not replaced.issuperset(open_entries[root])]
+    return open_entries
 
 
 def is_open(history: History, entry: HistoryEntry) -> bool:
-    """Whether `undo` would restore its object, unless that is back."""
+    """Whether the deletion is not undone yet, and is of a kind that `undo` restores.
+
+    It does not check whether the object exists again.
+    """
     return not (entry.name in history.undone or would_creation_start_backup_or_job(entry.place))
 
 
 def _find_replaced(
     cluster: KubectlClient, reader: HistoryReader, history: History, entries: Sequence[HistoryEntry]
 ) -> set[HistoryEntry]:
-    """Returns the deletions whose objects were made again, so that nobody wants the old ones."""
+    """Returns the deletions whose objects were created again, so that nobody wants the old ones.
+
+    Either a controller has replaced the object as a routine, or `undo` would find nothing to do to
+    the newer one.
+    """
     live = try_reading_live_objects(cluster, (entry.place for entry in entries)).found
     replaced = set()
     doubtful = []
@@ -86,6 +110,7 @@ def _find_replaced(
 
 
 def _is_routine_recreation(entry: HistoryEntry, live: JsonObject) -> bool:
+    """Whether a controller deleted a replaceable object, and it was back within a minute."""
     if not is_by_controller(entry) or entry.place.qualified_resource in _IRREPLACEABLE_KINDS:
         return False
     created = parse_optional_time(get_string(live, "metadata", "creationTimestamp"))

@@ -86,7 +86,11 @@ def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: 
 
 
 def _choose_scope(reader: HistoryReader, records: Sequence[DeletionRecord]) -> HistoryScope:
-    """Without `recordDeletions: Always`, only the records' deletions and their namesakes matter."""
+    """Returns the part of the history that the list needs.
+
+    That is all of it if `recordDeletions: Always` has recorded anything. Otherwise only the
+    records' deletions matter, and those of objects with the same names in the minutes before.
+    """
     if reader.has_always_recorded():
         return EVERYTHING
     scope = build_scope_of_records(records)
@@ -98,7 +102,10 @@ def _choose_scope(reader: HistoryReader, records: Sequence[DeletionRecord]) -> H
 def _select_restorable(
     records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> list[DeletionRecord]:
-    """A deletion that was undone counts if its volume is released, and no newer one has taken that."""
+    """Leaves out the records that are discarded or undone. `records` has the newest first.
+
+    An undone record stays if one of its volumes is released again, and no newer record lists it.
+    """
     restorable = []
     taken: set[str] = set()
     for record in records:
@@ -118,7 +125,11 @@ def _build_rows(
     records: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """An accident's row stands for its retained disks too, since its command restores them."""
+    """Returns a row for each accident and each record, the latest first.
+
+    A disk that was released in an accident gets no row of its own, since the accident's command
+    restores it too.
+    """
     disks = {record.target_uid: record for record in records if not record.scope}
     rows = []
     covered: set[str] = set()
@@ -158,7 +169,7 @@ def _build_accident_row(
 def _count_other_objects(
     history: History, deletions: Iterable[HistoryEntry], subject: ObjectLocation
 ) -> int:
-    """It counts names, and only those that are left to restore."""
+    """Counts the objects besides `subject` that are left to restore, each name only once."""
     names = {entry.place.display_name for entry in deletions if is_open(history, entry)}
     return len(names - {subject.display_name})
 
@@ -171,7 +182,10 @@ def _describe_object(place: ObjectLocation) -> str:
 
 
 def _name_object(place: ObjectLocation) -> str:
-    """A cluster-scoped object gets its kind, since a name alone looks like a namespace's."""
+    """Returns the NAME by which `undo` knows the object.
+
+    For a cluster-scoped object that is KIND/NAME, since a name alone looks like a namespace's.
+    """
     if place.effective_namespace:
         return place.namespaced_name
     kind = "crd" if place.qualified_resource == DEFINITIONS else place.resource
@@ -179,7 +193,7 @@ def _name_object(place: ObjectLocation) -> str:
 
 
 def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[HistoryEntry]) -> bool:
-    """Whether a name selects all of these deletions, and is not rather that of a later one."""
+    """Whether a name with this meaning selects all the `roots`, and not a later deletion."""
     match meaning:
         case DeletionInHistory(causes=causes):
             is_latest = causes[0] in facts.cascades.expand(roots)
@@ -200,7 +214,10 @@ def _list_meant_records(meaning: Meaning) -> list[DeletionRecord]:
 
 
 def _format_arguments(roots: Sequence[HistoryEntry], *, is_named: bool) -> str:
-    """`is_named` means that the name of the latest deleted object selects all of these deletions."""
+    """Returns the arguments with which `undo` selects an accident. `roots` has the latest first.
+
+    `is_named` means that the name of the latest deleted object selects all of these deletions.
+    """
     last = roots[0]
     name = shlex.quote(_name_object(last.place))
     if len(roots) == 1 or not last.place.namespace:
@@ -217,7 +234,11 @@ def _build_record_rows(
     records: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """Of several disks with one PVC name, only the newest shows that name."""
+    """Returns the rows of the deletion records.
+
+    A row's command has the target's name if that selects the record, and otherwise the record's own
+    name. So of several disks with one PVC name, only the newest shows that name.
+    """
     rows = []
     taken = set()
     for record in records:
@@ -246,33 +267,44 @@ def _build_record_rows(
 def _merge_disks_of_namespaces(
     facts: NameFacts, records: Sequence[DeletionRecord], rows: Sequence[DeletionRow]
 ) -> list[DeletionRow]:
-    """Disks that were released together get one row, if their namespace's name means just them."""
+    """Replaces the rows of a namespace's released disks with one row, whose command names it.
+
+    It does so if `undo NAMESPACE` would restore those disks without asking which are meant, and if
+    they were all released within `LONGEST_PRUNE`. `rows` has one row for each of the `records`.
+    """
     by_record = {record.name: row for record, row in zip(records, rows, strict=True)}
-    namespaces = {
-        record.target.namespace for record in records if record.kind is RecordKind.RELEASED
-    }
+    released = [record for record in records if record.kind is RecordKind.RELEASED]
     merged = []
-    for namespace in sorted(namespaces):
+    for namespace in sorted({record.target.namespace for record in released}):
         meaning = decide_name(facts, namespace)
-        if not isinstance(meaning, RetainedDisks) or any(
-            len(disks) > 1 for disks in meaning.choices
-        ):
+        if not _means_one_disk_per_claim(meaning):
             continue
         names = [record.name for record in _list_meant_records(meaning) if record.name in by_record]
-        own = sorted((by_record[name] for name in names), key=lambda row: row.at, reverse=True)
-        if len(own) > 1 and own[0].at - own[-1].at <= LONGEST_PRUNE:
-            merged.append(
-                own[0]._replace(
-                    users=list(dict.fromkeys(row.users[0] for row in own)),
-                    subject=f"{len(own)} PVCs in namespace {namespace}",
-                    volumes=[row.volumes[0] for row in own],
-                    until=min(row.until for row in own),
-                    arguments=namespace,
-                )
-            )
+        disk_rows = [by_record[name] for name in names]
+        disk_rows.sort(key=lambda row: row.at, reverse=True)
+        if len(disk_rows) > 1 and disk_rows[0].at - disk_rows[-1].at <= LONGEST_PRUNE:
+            merged.append(_build_namespace_row(namespace, disk_rows))
             for name in names:
                 del by_record[name]
     return [*by_record.values(), *merged]
+
+
+def _means_one_disk_per_claim(meaning: Meaning) -> bool:
+    """Whether a name means retained disks, and the user need not choose among them for any PVC."""
+    if not isinstance(meaning, RetainedDisks):
+        return False
+    return not any(len(disks) > 1 for disks in meaning.choices)
+
+
+def _build_namespace_row(namespace: str, disk_rows: Sequence[DeletionRow]) -> DeletionRow:
+    """`disk_rows` has the latest first. Each has one user and one volume."""
+    return disk_rows[0]._replace(
+        users=list(dict.fromkeys(row.users[0] for row in disk_rows)),
+        subject=f"{len(disk_rows)} PVCs in namespace {namespace}",
+        volumes=[row.volumes[0] for row in disk_rows],
+        until=min(row.until for row in disk_rows),
+        arguments=namespace,
+    )
 
 
 def _means_record(facts: NameFacts, meaning: Meaning, record: DeletionRecord) -> bool:
