@@ -1,7 +1,21 @@
-"""Turns a Selection into one step for each object.
+"""Turns a `Selection` into a `Plan`, which has one step for each object. It writes nothing.
 
-planner.py builds the `Plan`. joins.py lists the reasons for which an object joins it, and each
-reason has its function in contents.py, helm_upgrades.py, needed.py or outside.py. objects.py
-chooses the action for one object, finalizers.py and relink.py correct the actions for the whole
-plan, and consent.py asks the user.
+Start with `build_plan` in `planner.py`. `step.py` defines a step, and `notes.py` the reasons that
+the user reads beside it. A plan comes about in four parts:
+
+1. Objects join a draft (`draft.py`). `joins.py` lists the reasons in order, and each reason has its
+   function in `contents.py`, `helm_upgrades.py`, `needed.py` or `outside.py`. `needs.py` says what
+   an object needs, `absent.py` which of that is missing, and `needed_copies.py` where the history
+   has a copy. `belonging.py` decides which cluster-scoped objects belong to the application, with
+   the help of `callbacks.py`.
+2. Each object gets its action as it joins. `objects.py` chooses it: `rewind.py` reverts the changes
+   in memory, and `compare.py` compares the result with the live object. `unrestored.py` sets aside
+   the copies that the step cannot restore too. `volumes.py` has the rules for PVCs, and `helm.py`
+   those for Helm's revisions, which `helm_storage.py` parses.
+3. `finalizers.py`, `relink.py` and `autoscalers.py` correct the actions for the whole plan.
+4. `consent.py` asks the user, and skips the steps that they decline. `privileges.py` and
+   `grants.py` find the steps that could give somebody more permissions, which need a question of
+   their own.
+
+`assess.py` is for the command `changes`. It says whether each single change can be undone.
 """

@@ -78,7 +78,7 @@ def is_regenerated(place: ObjectLocation, document: JsonObject) -> bool:
 def could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
     """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
     policy = ("spec", "persistentVolumeReclaimPolicy")
-    frees_disk = get_string(wanted, *policy) == "Delete" != get_string(live, *policy)
+    frees_disk = get_string(wanted, *policy) == "Delete" and get_string(live, *policy) != "Delete"
     gains_owner = not get_owner_uids(wanted) <= get_owner_uids(live)
     return frees_disk or gains_owner or drops_claims(wanted, live)
 

@@ -46,7 +46,11 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
 
 
 def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
-    """A forged entry does not stop the other steps."""
+    """Asks before `undo` writes objects that could give somebody more permissions.
+
+    If the user declines, only those steps and the ones that depend on them are skipped. So a forged
+    history entry cannot stop the rest of the undo.
+    """
     if context.options.privileged:
         return plan
     writes = [each for each in plan.steps if each.writes]
@@ -82,7 +86,10 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
 
 
 def _skip_if_from_outside(step: UndoStep) -> UndoStep:
-    """Otherwise a declined CRD would still bring back other teams' objects."""
+    """Skips a step that joined the plan as a cluster-scoped object, or after one.
+
+    Otherwise `undo` would still restore other teams' objects of a CRD that the user has declined.
+    """
     if step.is_from_outside and step.writes:
         return step.skip(StepCause.WITH_PRIVILEGED.of())
     return step
@@ -96,7 +103,7 @@ def _format_review_command(place: ObjectLocation) -> str:
 
 
 def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
-    """Asks before objects go into a namespace that has the name of theirs, but another UID."""
+    """Asks before objects go into a namespace that has the same name as theirs, but another UID."""
     if context.options.into_existing or context.options.replace:
         return plan
     begun = _find_begun_namespaces(context, plan)
@@ -129,7 +136,11 @@ def _find_begun_namespaces(context: Context, plan: Plan) -> set[str]:
 def _confirm_recreated_namespace(
     context: Context, plan: Plan, steps: Sequence[UndoStep], namespace: JsonObject
 ) -> list[UndoStep]:
-    """Returns the declined steps. A record's deletion is restored as a whole, or not at all."""
+    """Asks before objects go into a `namespace` that somebody has created since their deletion.
+
+    Returns the steps that the user declines. If the plan has a deletion record for this namespace,
+    declining stops the undo instead, because such a deletion is restored as a whole or not at all.
+    """
     older = [step for step in steps if _is_from_other_namespace(step, namespace)]
     if not older:
         return []
@@ -151,22 +162,16 @@ def _confirm_recreated_namespace(
 def _confirm_mixed_namespaces(
     context: Context, plan: Plan, steps: Sequence[UndoStep], begun: set[str]
 ) -> list[UndoStep]:
-    """Returns the declined steps. `begun` has the namespaces that `undo` has restored into."""
+    """Asks before objects from several namespaces that had the same name go into one.
+
+    For example, `shop` was deleted, created by another team, and deleted again. `steps` are those
+    for one name. Returns the steps that the user declines. If one of them belongs to a deletion
+    record of the plan, declining stops the undo instead.
+    """
     namespace = _identify_restored_namespace(steps)
-    uid = get_uid(namespace)
-    if not uid:
+    if not get_uid(namespace):
         return []
-    accepted = {record.name for record in context.records if uid in record.restoring_into}
-    others = []
-    for step in steps:
-        if not _is_from_other_namespace(step, namespace):
-            continue
-        # A namespace that `undo` has restored continues its predecessor. But a retained PVC joins
-        # the plan by its name alone, and may be of any earlier one.
-        change = step.changes[-1]
-        is_continued = uid in begun and not change.is_from_operator
-        if not (is_continued or change.entry.name in accepted):
-            others.append(step)
+    others = _list_steps_from_other_namespaces(context, steps, namespace, begun)
     if not others:
         return []
     names = format_truncated_list([step.place.display_name for step in others], _MAX_LISTED)
@@ -178,16 +183,42 @@ def _confirm_mixed_namespaces(
     try:
         require_confirmation(context.terminal, question, "--into-existing")
     except CountersignError:
-        if any(
-            record.includes(step.changes[-1].entry) for record in plan.records for step in others
-        ):
-            raise
+        for record in plan.records:
+            if any(record.includes(step.changes[-1].entry) for step in others):
+                raise
         return others
     return []
 
 
+def _list_steps_from_other_namespaces(
+    context: Context, steps: Sequence[UndoStep], namespace: JsonObject, begun: set[str]
+) -> list[UndoStep]:
+    """Returns the steps whose objects come from another namespace with the name of `namespace`.
+
+    It leaves out those that an earlier run has already accepted for `namespace`. `begun` has the
+    UIDs of the namespaces that `undo` has created, or has restored into.
+    """
+    uid = get_uid(namespace)
+    accepted_records = {record.name for record in context.records if uid in record.restoring_into}
+    others = []
+    for step in steps:
+        if not _is_from_other_namespace(step, namespace):
+            continue
+        # A namespace that `undo` has restored continues its predecessor. But a retained PVC joins
+        # the plan by its name alone, and may be of any earlier one.
+        change = step.changes[-1]
+        is_continued = uid in begun and not change.is_from_operator
+        if not (is_continued or change.entry.name in accepted_records):
+            others.append(step)
+    return others
+
+
 def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
-    """The Namespace that the steps restore. Without one, that of their latest change."""
+    """Returns the deleted Namespace that one of the steps restores.
+
+    If there is none, it returns the name and the UID of the namespace of their latest change, or an
+    empty object if no change has recorded that UID.
+    """
     for step in steps:
         if step.deletions and not step.place.namespace:
             deleted = get_mapping(step.deletions[-1].body, "object")
@@ -202,7 +233,11 @@ def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
 
 
 def _is_from_other_namespace(step: UndoStep, namespace: JsonObject) -> bool:
-    """A PVC counts even if it is not written, since the operator frees its volume for its name."""
+    """Whether the step restores an object from another namespace with the name of `namespace`.
+
+    A PVC counts even if its step does not write, since the operator frees its volume for any PVC
+    with its name.
+    """
     is_coming = (
         step.writes or step.action is UndoAction.DIFFERS or StepCause.CLAIM_TAKEN in step.causes
     )

@@ -3,7 +3,7 @@
 The functions raise CountersignError.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import find_unmet_needs
@@ -11,7 +11,7 @@ from countersign.features.undo.cli.plan.draft import Draft, plan_if_missing, pla
 from countersign.features.undo.cli.plan.helm import rewind_uninstalled_revisions
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
 from countersign.features.undo.cli.plan.needs import Need
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import (
     find_claims_deleted_with,
@@ -23,7 +23,8 @@ from countersign.features.undo.cli.read.cascades import load_cascades, read_casc
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import build_scope, build_scope_of_effects
 from countersign.features.undo.cli.read.live import read_volumes
-from countersign.features.undo.history.entry import CREATE, HistoryEntry
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import CREATE, HistoryEntry, ObjectLocation
 
 
 def add_retained_claims(context: Context, draft: Draft) -> Draft:
@@ -40,10 +41,11 @@ def add_retained_claims(context: Context, draft: Draft) -> Draft:
 
 
 def add_needed_copies(context: Context, draft: Draft) -> Draft:
-    """Adds the absent objects that the unchecked steps need, if they went in the same minutes.
+    """Adds the absent objects that the newest steps need, if they were deleted in the same minutes.
 
-    Those that an earlier run has restored join too, so that the same command has the same verdict.
-    It widens the history to all absent objects, so that the verdict can name an older copy.
+    The newest steps are those from the index `draft.checked` on. A needed object that an earlier
+    run has restored joins too, so that repeating the command gives the same verdict. The history is
+    widened to all absent objects, so that the verdict can name a copy from another time.
     """
     unmet = find_unmet_needs(context.cluster, draft.steps, draft.checked)
     places = {need.place for need in unmet.absent}
@@ -66,6 +68,7 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
 
 
 def _select_restored(draft: Draft, needs: Sequence[Need]) -> list[Need]:
+    """Returns the needs whose objects an earlier run of `undo` has created."""
     namespaces = {need.place.effective_namespace for need in needs}
     scope = build_scope(filter(draft.history.covers_namespace, namespaces))
     restored = {
@@ -77,41 +80,65 @@ def _select_restored(draft: Draft, needs: Sequence[Need]) -> list[Need]:
 
 
 def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -> Draft:
-    """Adds what was deleted at about the same time as what needs it, with all that went with it."""
+    """Adds a step for each needed object that was deleted at about the same time as what needs it.
+
+    For example, a restored Deployment gets back the Secret that was deleted a minute before it.
+    What was deleted together with a needed object, such as its dependents, joins too. Each new step
+    has a note that says why it is in the plan.
+    """
     draft.history.check_readable()
     planned = {step.place: step for step in draft.steps}
     copies = NeededCopies(context, draft.history, needs)
-    causes: dict[HistoryEntry, Need] = {}
-    for need in needs:
-        user = planned[need.needed_by]
-        times = [change.entry.at for change in user.deletions or user.changes]
-        is_beside = need.place.effective_namespace == need.needed_by.effective_namespace
-        for entry in copies.find_deleted_near(need, times):
-            # A tenant can name any object as an owner, or in a manifest.
-            if is_beside or copies.is_part_of(entry, need.release):
-                causes.setdefault(entry, need)
+    causes = _find_deletions_of_needs(needs, planned, copies)
     history = draft.history
     cascades = copies.cascades
     scope = build_scope_of_effects(cause.place.effective_namespace for cause in causes)
     if not copies.scope.covers(scope):
         history = context.reader.widen(history, scope)
         cascades = read_cascades(context.reader, history, scope)
+    notes = _build_notes(causes, cascades)
+    changes = load_cascades(context.reader, history, cascades, list(causes))
+    changes = [change for change in changes if change.entry.place not in planned]
+    steps = list(draft.steps)
+    for step in plan_steps(context, rewind_uninstalled_revisions(changes)):
+        if _is_missing_or_back(step):
+            reason = notes[step.place]
+            steps.append(step._replace(notes=[reason, *step.notes]))
+    return draft._replace(history=history, steps=steps)
+
+
+def _find_deletions_of_needs(
+    needs: Sequence[Need], planned: Mapping[ObjectLocation, UndoStep], copies: NeededCopies
+) -> dict[HistoryEntry, Need]:
+    """Returns the deletions to undo, each with the first need that its object meets."""
+    deletions: dict[HistoryEntry, Need] = {}
+    for need in needs:
+        user = planned[need.needed_by]
+        times = [change.entry.at for change in user.deletions or user.changes]
+        is_in_same_namespace = need.place.effective_namespace == need.needed_by.effective_namespace
+        for entry in copies.find_deleted_near(need, times):
+            # A tenant can name any object as an owner, or in a manifest. So an object in another
+            # namespace joins only if its own annotations name the Helm release.
+            if is_in_same_namespace or copies.is_part_of(entry, need.release):
+                deletions.setdefault(entry, need)
+    return deletions
+
+
+def _build_notes(
+    causes: Mapping[HistoryEntry, Need], cascades: Cascades
+) -> dict[ObjectLocation, StepNote]:
+    """Says for each object why it joins: it is needed, or it was deleted with one that is."""
     notes = {}
     for cause in causes:
         for entry in cascades.expand([cause]):
             notes[entry.place] = StepCause.WENT_WITH.of(cause.place.display_name)
     for cause, need in causes.items():
         notes[cause.place] = StepCause.NEEDED.of(need.needed_by.display_name, cause.username)
-    changes = load_cascades(context.reader, history, cascades, list(causes))
-    changes = [change for change in changes if change.entry.place not in planned]
-    joined = list(
-        filter(_is_missing_or_back, plan_steps(context, rewind_uninstalled_revisions(changes)))
-    )
-    joined = [step._replace(notes=[notes[step.place], *step.notes]) for step in joined]
-    return draft._replace(history=history, steps=[*draft.steps, *joined])
+    return notes
 
 
 def _is_missing_or_back(step: UndoStep) -> bool:
+    """Whether the object is still to be restored, or an earlier run has restored it."""
     if step.action is UndoAction.NOTHING:
         return bool(step.live) and all(deletion.undone for deletion in step.deletions)
     return step.action in (UndoAction.RESTORE, UndoAction.FINISH)

@@ -112,6 +112,7 @@ def plan_undo_step(
 
 
 def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep:
+    """Takes out the changes of the objects whose copies are not restored (unrestored.py)."""
     uids = {deletion.entry.uid for deletion in unrestored}
     changes = [change for change in step.changes if change.entry.uid not in uids]
     return step._replace(changes=changes, unrestored=unrestored)
@@ -141,6 +142,7 @@ def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
 
 
 def _aim_at(step: UndoStep, version: Version) -> UndoStep:
+    """Makes `version` the step's wanted object. What could not be reverted becomes an obstacle."""
     conflicts = version.list_conflicts()
     obstacles = []
     if conflicts:
@@ -204,25 +206,45 @@ def plan_recreation(step: UndoStep, rewind: Rewind, *, replace: bool = False) ->
 
 
 def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoStep:
-    """A newer object has the name of the deleted one."""
-    kind = step.place.qualified_resource
-    names = name_fields(compare_with_recreated(step.place, step.wanted, step.live))
-    if not names or kind == "namespaces" or (step.is_claim and not get_volume_name(step.wanted)):
+    """Plans the step for a deleted object whose name a newer object has now.
+
+    There is nothing to do if the newer object serves as well. Otherwise the step replaces it if
+    that is allowed and deletes no PVC. If it is not allowed, the step reports a name conflict.
+    """
+    differences = name_fields(compare_with_recreated(step.place, step.wanted, step.live))
+    if not differences or step.place.qualified_resource == "namespaces":
         return step.take(UndoAction.NOTHING)
+    if step.is_claim and not get_volume_name(step.wanted):  # The deleted PVC had no data.
+        return step.take(UndoAction.NOTHING)
+    # A controller's newer version stays, unless the selected changes created it, or with --replace.
     is_derived = is_regenerated(step.place, step.wanted) and is_regenerated(step.place, step.live)
     if is_derived and not (rewind.is_new or replace):
         return step.take(UndoAction.NOTHING)
-    is_agents = rewind.is_untouched and kind not in (*DATA_HOLDING_KINDS, "jobs.batch")
-    if not (is_agents or _is_bare_default_account(step) or (replace and step.place.namespace)):
+    if not _may_replace(step, rewind, replace=replace):
         cause = StepCause.NAME_TAKEN if step.place.namespace else StepCause.CLUSTER_NAME_TAKEN
-        return step.skip(cause.of(names), action=UndoAction.DIFFERS)
+        return step.skip(cause.of(differences), action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):
-        return step.skip(StepCause.MAY_DELETE_DATA.of(names))
-    return step.take(UndoAction.REPLACE, StepCause.FIELDS.of(names))
+        return step.skip(StepCause.MAY_DELETE_DATA.of(differences))
+    return step.take(UndoAction.REPLACE, StepCause.FIELDS.of(differences))
+
+
+def _may_replace(step: UndoStep, rewind: Rewind, *, replace: bool) -> bool:
+    """Whether `undo` may overwrite the newer object. `replace` is the flag `--replace`."""
+    needs_flag = step.place.qualified_resource in (*DATA_HOLDING_KINDS, "jobs.batch")
+    # `is_untouched` means that the selected changes created it, and nobody else has changed it.
+    if rewind.is_untouched and not needs_flag:
+        return True
+    if _is_bare_default_account(step):
+        return True
+    # The flag does not apply to cluster-scoped objects.
+    return replace and bool(step.place.namespace)
 
 
 def _is_bare_default_account(step: UndoStep) -> bool:
-    """Kubernetes recreates the ServiceAccount `default` at once, without what people had added."""
+    """Whether the live object is the ServiceAccount `default`, as Kubernetes has recreated it.
+
+    Kubernetes does that at once, without what people had added.
+    """
     if (step.place.qualified_resource, step.place.name) != ("serviceaccounts", "default"):
         return False
     annotations = get_mapping(step.live, "metadata", "annotations")
