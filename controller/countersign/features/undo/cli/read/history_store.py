@@ -13,7 +13,7 @@ class HistoryStore(NamedTuple):
     own_namespace: str = ""
     """That of Countersign itself. It is empty if the cluster has no history."""
     is_installed: bool = False
-    """It is false for the history that a rollback to an older chart has left behind."""
+    """It is false if a rollback to a chart without the history has left only the entries behind."""
     is_on: bool = False
 
     @property
