@@ -41,13 +41,17 @@ class PlanDetails(NamedTuple):
     gaps: Sequence[UndoFinding]
     records: Sequence[DeletionRecord]
     requests: Sequence[RequestView]
-    """These and `records` say who has approved the changes."""
+    """The executed change requests. They and `records` say who has approved the changes."""
     volumes: Mapping[str, JsonObject]
     """The volumes of the one deletion that the user has named."""
 
 
 def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
-    """Changes are listed one by one. A deletion is summed up, with only the steps that need a note."""
+    """Prints a table of the steps that have something to do or to report.
+
+    If the user has named a deletion or disks, a summary comes first. The table then leaves out the
+    objects that are simply restored, without a note.
+    """
     steps = [step for step in plan.steps if step.action is not UndoAction.NOTHING]
     if selection.kind is not SelectionKind.CHANGES:
         title = "retained disks"
@@ -87,6 +91,22 @@ def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterat
 
 
 def _list_contents(records: Sequence[DeletionRecord], steps: Sequence[UndoStep]) -> list[str]:
+    """Returns the lines of the row "Restores": the PVCs, and then the other objects by kind."""
+    lines = _list_claims(records, steps)
+    restored = [step for step in steps if step.action is UndoAction.RESTORE and not step.is_claim]
+    kinds = Counter(get_string(step.wanted, "kind") for step in restored)
+    if records[0].is_namespace:  # The title names it already.
+        del kinds["Namespace"]
+    if kinds:
+        lines.append(", ".join(f"{kind}: {count}" for kind, count in sorted(kinds.items())))
+    return lines or ["no volumes"]
+
+
+def _list_claims(records: Sequence[DeletionRecord], steps: Sequence[UndoStep]) -> list[str]:
+    """Returns a line for each PVC that the steps write.
+
+    Those whose volumes the records list come first, with their sizes and below a total.
+    """
     claims = {step.place.namespaced_name for step in steps if step.is_claim and step.writes}
     volumes = []
     for record in records:
@@ -94,14 +114,8 @@ def _list_contents(records: Sequence[DeletionRecord], steps: Sequence[UndoStep])
     lines = []
     if volumes:
         lines = [format_volume_count_and_size(volumes), *format_volume_lines(volumes)]
-    lines += [f"PVC {claim}" for claim in sorted(claims - {volume.claim for volume in volumes})]
-    restored = [step for step in steps if step.action is UndoAction.RESTORE and not step.is_claim]
-    kinds = Counter(get_string(step.wanted, "kind") for step in restored)
-    if records[0].is_namespace:
-        del kinds["Namespace"]
-    if kinds:
-        lines.append(", ".join(f"{kind}: {count}" for kind, count in sorted(kinds.items())))
-    return lines or ["no volumes"]
+    without_volume = claims - {volume.claim for volume in volumes}
+    return lines + [f"PVC {claim}" for claim in sorted(without_volume)]
 
 
 def _list_notes(step: UndoStep) -> list[str]:
