@@ -1,6 +1,17 @@
-"""Decides what the arguments of `undo` mean. It only reads: gather.py prints, asks and waits.
+"""Decides what the arguments of `undo` mean. It only reads: `../gather.py` prints, asks and waits.
 
-arguments.py turns them into a `Selection` (selection.py). It reads the part of the history that
-scope.py chooses, and asks names.py what a single name means. The other modules each know one
-source: changes.py, deletions.py (deletion records), disks.py and causes.py (deletions with effects).
+Start with `select` in `arguments.py`, which turns the arguments into a `Selection`
+(`selection.py`). It first reads the part of the history that `scope.py` chooses. For a single name,
+`name_facts.py` then reads what is known about it, and `names.py` decides what it means. Several
+names, `--by`, `--since` and `-n` are a filter over the recorded changes.
+
+Four files each know one thing that can be selected:
+
+- `changes.py`: the recorded changes that a filter matches;
+- `deletions.py`: the deletions that have a deletion record, such as approved ones;
+- `disks.py`: the volumes that `retainVolumes: Always` retains;
+- `causes.py`: the deletions that `recordDeletions: Always` has recorded, with all that they caused.
+
+Two files tell the user what a selection lacks. `evictions.py` finds out whether the history has
+evicted a part of it, and `advice.py` suggests commands that select more.
 """

@@ -29,6 +29,7 @@ from countersign.features.undo.cli.select.deletions import (
     list_entries_of_record,
 )
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import CREATE, DELETE, HistoryEntry
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
@@ -51,7 +52,11 @@ def select_all_deletions(context: Context, history: History, wanted: HistoryFilt
 def _leave_out_hooks(
     context: Context, selection: Selection, filtered: Sequence[HistoryEntry]
 ) -> Selection:
-    """A hook is restored only by its name. `filtered` are the causes that a filter has matched."""
+    """Takes the finished hooks of Helm and Argo CD out of the causes, and adds a warning.
+
+    It looks only at `filtered`, the causes that a filter has matched. So a hook is still restored
+    if the user names it.
+    """
     hooks = find_finished_hooks(context.reader, selection.history, filtered)
     if not hooks:
         return selection
@@ -62,7 +67,11 @@ def _leave_out_hooks(
 
 
 def describe_choice(namesakes: Sequence[HistoryEntry], causes: Sequence[HistoryEntry]) -> list[str]:
-    """Says which of a name's deletions are selected. `namesakes` has the oldest first."""
+    """Returns notes that say which deletions of a name are selected, and how to select older ones.
+
+    `namesakes` are all deletions of objects with that name, the oldest first. `causes` are the
+    selected deletions.
+    """
     chosen = set(causes)
     latest = {entry.place: entry for entry in namesakes if entry in chosen}
     notes = [
@@ -80,8 +89,9 @@ def describe_choice(namesakes: Sequence[HistoryEntry], causes: Sequence[HistoryE
 def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) -> Selection:
     """Adds deletions to `Selection.causes`, so that their effects are restored too.
 
-    These are the selected deletions, and those that `-n`, `--by` and `--since` match together.
-    It adds none unless `recordDeletions: Always` has recorded one of them, or one of their effects.
+    For example, an agent has deleted a custom resource, and the garbage collector then deleted the
+    objects that it owned. `_find_causes` says which deletions are added. The result also has the
+    history and the cascades that are needed to find their effects.
     """
     deleted = _list_selected_deletions(context, selection)
     if not (deleted or wanted.by):
@@ -95,24 +105,38 @@ def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) ->
     if not history.has_always_recorded(scope):
         return selection
     cascades = read_cascades(context.reader, history, scope)
-    by_whom = {(entry.uid, entry.username) for entry in deleted}
-    is_prune = wanted.by and wanted.namespace and wanted.since
+    selected = {(entry.uid, entry.username) for entry in deleted}
+    causes = _find_causes(cascades, wanted, selected)
+    all_causes = list(dict.fromkeys([*selection.causes, *causes]))
+    selection = selection._replace(causes=all_causes, cascades=cascades)
+    only_filtered = [cause for cause in causes if (cause.uid, cause.username) not in selected]
+    return _leave_out_hooks(context, selection, only_filtered)
+
+
+def _find_causes(
+    cascades: Cascades, wanted: HistoryFilter, selected: set[tuple[str, str]]
+) -> list[HistoryEntry]:
+    """Returns the `selected` deletions, and those that `-n`, `--by` and `--since` match together.
+
+    `selected` has the object's UID and the deleter's username for each deletion. The result is
+    empty unless `recordDeletions: Always` has recorded one of them, or one of their effects.
+    """
+    has_all_filters = wanted.by and wanted.namespace and wanted.since
     causes = []
     for entry in cascades.deletions.values():
-        is_pruned = is_prune and entry.always and wanted.matches_entry(entry)
-        if is_pruned or (entry.uid, entry.username) in by_whom:
+        is_matched = has_all_filters and entry.always and wanted.matches_entry(entry)
+        if is_matched or (entry.uid, entry.username) in selected:
             causes.append(entry)
     if not any(entry.always for entry in cascades.expand(causes)):
-        causes = []
-    selection = selection._replace(
-        causes=list(dict.fromkeys([*selection.causes, *causes])), cascades=cascades
-    )
-    pruned = [cause for cause in causes if (cause.uid, cause.username) not in by_whom]
-    return _leave_out_hooks(context, selection, pruned)
+        return []
+    return causes
 
 
 def _list_selected_deletions(context: Context, selection: Selection) -> list[HistoryEntry]:
-    """It leaves out scratch objects, which the selected changes created and which stay deleted."""
+    """Returns the deletions among the selected changes, and those of the selected records.
+
+    It leaves out scratch objects, which the selected changes also created and which stay deleted.
+    """
     entries = [change.entry for change in selection.changes if change.selected and change.entry.uid]
     for record in selection.records:
         entries += list_entries_of_record(selection.history, record)
@@ -123,7 +147,7 @@ def _list_selected_deletions(context: Context, selection: Selection) -> list[His
 
 
 def explain_unselected_deletions(wanted: HistoryFilter, selection: Selection) -> str:
-    """Returns a sentence if `--by` matches deletions that it does not select alone, or else ""."""
+    """Returns a warning if `--by` matches deletions that also need `-n` and `--since`, or ""."""
     if not wanted.by or (wanted.namespace and wanted.since):
         return ""
     deletions = selection.cascades.deletions.values()

@@ -150,7 +150,8 @@ def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedCh
         live = found[entry.place]
         if not live or is_terminating(live):
             return True
-        # The oldest format of records (588f86bd) holds copies of the objects, without their UIDs.
+        # A copy from the record itself has no UID. A record without the key `history`, as written
+        # before there was a history, has only such copies.
         if entry.uid and entry.uid != get_uid(live):
             return True
     return False

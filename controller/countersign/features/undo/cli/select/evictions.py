@@ -1,7 +1,8 @@
 """Finds out whether the history has evicted a part of what the user has selected.
 
-An evicted entry leaves only a time in the ConfigMap `REACH`. Every selection is compared with those
-times here, even if all its entries are evicted.
+Of evicted entries, only the time of the newest remains, by pool and user, in the ConfigMap `REACH`.
+So this module describes a selection as periods, and checks whether such a time falls into one. That
+works even if all entries of the selection are evicted.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -30,7 +31,7 @@ _LONGEST_RELEASE: Final = timedelta(hours=1)
 
 
 class _Period(NamedTuple):
-    """The entries of a pool that a selection means. An empty `user` means everybody."""
+    """The entries of one pool, namespace and user since a time. An empty `user` means everybody."""
 
     pool: str
     namespace: str
@@ -45,7 +46,7 @@ def find_evicted_users(
     changes: Sequence[RecordedChange],
     records: Sequence[DeletionRecord],
 ) -> list[str]:
-    """Returns the users of whose selected changes a part may be evicted. Raises KubectlError."""
+    """Returns the users whose evicted entries may belong to the selection. Raises KubectlError."""
     selected = [change for change in changes if change.selected]
     entries = [change.entry for change in selected]
     periods = [
@@ -75,7 +76,7 @@ def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
 def _list_filtered_periods(
     context: Context, wanted: HistoryFilter, selected: Sequence[HistoryEntry]
 ) -> Iterator[_Period]:
-    """Yields what `--by`, `--since` and `-n` select."""
+    """Yields the periods that `--by`, `--since` and `-n` select."""
     if wanted.names:
         return
     spans = [entry.until - entry.at for entry in selected]
@@ -95,40 +96,64 @@ def _list_filtered_periods(
 def _list_cascade_periods(
     history: History, selected: Sequence[HistoryEntry], records: Sequence[DeletionRecord]
 ) -> Iterator[_Period]:
-    """Yields what went with the selected deletions. It counts for whoever began the cascade."""
-    # An approved namespace has all its contents in its own part of the history.
-    approved = {record.target_uid for record in records if record.is_namespace and record.scope}
-    deleted = {
-        entry.uid
-        for entry in selected
-        if entry.operation == DELETE and approved.isdisjoint((entry.uid, entry.namespace_uid))
-    }
-    deleted -= {entry.uid for entry in selected if entry.operation == CREATE}
+    """Yields the periods with the selected deletions' effects, such as a namespace's contents.
+
+    The history counts an evicted effect for the user who began its cascade, and not for the
+    controller that deleted the object. So each period has the user of a cascade's first deletion.
+    """
+    deleted = _find_deleted_uids(selected, records)
     scope = build_scope(entry.place.effective_namespace for entry in selected)
     cascades = Cascades([*history.list_entries(scope), *selected])
     for root in cascades.roots:
-        causes = filter(cascades.has_effects, cascades.expand([root]))
-        if not root.author or deleted.isdisjoint(cause.uid for cause in (root, *causes)):
+        if not root.author:  # A built-in controller began it.
+            continue
+        causes = [entry for entry in cascades.expand([root]) if cascades.has_effects(entry)]
+        is_selected = any(cause.uid in deleted for cause in (root, *causes))
+        if not is_selected:
             continue
         since = root.at
         if root.place.qualified_resource == "namespaces":
-            since -= LONGEST_PRUNE
+            since -= LONGEST_PRUNE  # A tool may have deleted its contents first, one by one.
         yield _Period(ALWAYS, root.place.effective_namespace, root.username, since)
         # Cluster-scoped objects may have gone in the same accident.
         for user in (root.username, UNKNOWN_DELETER):
             yield _Period(ALWAYS, "", user, root.at - LONGEST_PRUNE)
 
 
+def _find_deleted_uids(
+    selected: Sequence[HistoryEntry], records: Sequence[DeletionRecord]
+) -> set[str]:
+    """Returns the UIDs of the objects that the selected entries deleted, and did not also create.
+
+    It leaves out a namespace whose deletion was approved, and its contents. These are all in the
+    history's pool for approved deletions.
+    """
+    approved = {record.target_uid for record in records if record.is_namespace and record.scope}
+    deleted = set()
+    created = set()
+    for entry in selected:
+        is_approved = entry.uid in approved or entry.namespace_uid in approved
+        if entry.operation == DELETE and not is_approved:
+            deleted.add(entry.uid)
+        elif entry.operation == CREATE:
+            created.add(entry.uid)
+    return deleted - created
+
+
 def _list_periods_of_disks(
     wanted: HistoryFilter, records: Sequence[DeletionRecord]
 ) -> Iterator[_Period]:
-    """If only disks are left of a namespace that the user names, its deleter is unknown."""
+    """Yields a period for each namespace that the user names, and of which only disks are left.
+
+    Nothing says who deleted that namespace, so the period is for all users.
+    """
     for record in records:
         for namespace in set(record.namespaces).intersection(wanted.names):
             yield _Period(ALWAYS, namespace, "", record.approved - _LONGEST_RELEASE)
 
 
 def _match_periods(context: Context, periods: Iterable[_Period]) -> list[str]:
+    """Returns the users whose newest evicted entry falls into one of the periods."""
     starts: dict[tuple[str, str, str], datetime] = {}
     for period in periods:
         key = (period.pool, period.namespace, period.user.casefold())

@@ -35,7 +35,7 @@ class DeletionInHistory(NamedTuple):
     """The history has copies of the deleted object, and of all that went with it."""
 
     causes: Sequence[HistoryEntry]
-    """The latest deletion of the name comes first, and then those that went together with it."""
+    """The latest deletion of the name comes first, and then those made together with it."""
     records: Sequence[DeletionRecord]
     """The records of the approved deletions among the causes."""
     namesakes: Sequence[HistoryEntry]
@@ -121,7 +121,10 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
 
 
 def _list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
-    """Returns those of the name, the oldest first, without the attempts that an object survived."""
+    """Returns the deletions of objects with this name, the oldest first.
+
+    It leaves out the requests that deleted nothing, as when another webhook denied them.
+    """
     deletions = []
     for entry in facts.entries[name]:
         if facts.cascades.deletions.get(entry.uid) != entry:
@@ -149,7 +152,7 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
 
 
 def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:
-    """Whether objects of other kinds had the same name as the first."""
+    """Whether the deletions include an object of another kind with the same name as the first."""
     first = causes[0].place
     return any(
         cause.place != first and cause.place.namespaced_name == first.namespaced_name
@@ -158,14 +161,18 @@ def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:
 
 
 def _is_ordinary_change(facts: NameFacts, deletion: DeletionInHistory) -> bool:
-    """Whether neither condition for rules 1 and 2 holds."""
+    """Whether rules 1 and 2 leave the deletion to the later rules.
+
+    They do if `recordDeletions: Always` has recorded no part of it, and it is not an approved
+    deletion that went together with other kinds of the same name.
+    """
     if deletion.records:
         return False
     return not any(entry.always for entry in facts.cascades.expand(deletion.causes))
 
 
 def _is_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
-    """Whether one deletion record stands for all of it, so that rule 3 or 4 applies."""
+    """Whether one deletion record covers the whole deletion, so that rule 3 or 4 applies."""
     if _has_several_kinds(deletion.causes):
         return False
     last = deletion.causes[0]
@@ -179,7 +186,11 @@ def _is_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
 
 
 def _is_outdated(facts: NameFacts, name: str, deletion: DeletionInHistory) -> bool:
-    """Whether the name has since had an update, or another deletion that was not recorded."""
+    """Whether something has happened to the name since this deletion.
+
+    Either an object with the name was updated, or the deletion was undone and the object is gone
+    again, through a deletion that was not recorded.
+    """
     last = deletion.causes[0]
     if deletion.is_gone and last.name in facts.undone:
         return True
