@@ -1,8 +1,8 @@
 """Compares what a deleted Flux or Argo CD object had deployed with the plan and the cluster.
 
-It looks before the plan is applied, since the restored object soon deploys everything again, with
-empty disks. A tenant may have written the list, so nothing on it joins the plan. The functions
-raise KubectlError.
+This runs before the plan is applied, since the restored object soon deploys everything again, with
+empty disks. A tenant may have written the object's list of what it deployed. So what is missing is
+only reported, and never joins the plan. The functions raise KubectlError.
 """
 
 from collections import defaultdict
@@ -74,34 +74,36 @@ def _removes_what_it_deployed(kind: GroupResource, deleted: JsonObject) -> bool:
 def _compare_release(
     context: Context, plan: Plan, deletion: HistoryEntry, helm_release: JsonObject
 ) -> Iterator[UndoFinding]:
-    """If the plan has the release, the verdict checks all that its manifest lists."""
+    """Yields a finding if a deleted Flux HelmRelease's release is gone, and is not in the plan."""
     spec = get_mapping(helm_release, "spec")
     target = get_string(spec, "targetNamespace")
     name = get_string(spec, "releaseName") or f"{target}-{deletion.place.name}".removeprefix("-")
     storage = get_string(spec, "storageNamespace") or deletion.place.namespace
     release = f"{storage}/{name}"
     if any(step.revision and step.release == release for step in plan.steps):
-        return
-    places = [ObjectLocation("", "v1", "namespaces", "", own) for own in (storage, target) if own]
-    scope = build_scope(place.name for place in places if is_valid_place(place))
-    history = context.reader.widen(plan.history, scope)
-    later = _list_deletions_since(history, scope.namespaces or (), deletion.at)
-    revisions = [
-        entry for entry in later if entry.place.name.startswith(f"sh.helm.release.v1.{name}.v")
-    ]
-    if revisions and all(entry.name in history.undone for entry in revisions):
-        return
-    if not revisions and any(
-        _was_created_by(revision, deletion.at)
-        for _, revision in read_latest_revisions(context.cluster, release)
-    ):
+        return  # needs.py checks all that the manifest of the plan's revision lists.
+    namespaces = list(filter(_is_namespace_name, (storage, target)))
+    history = context.reader.widen(plan.history, build_scope(namespaces))
+    nearby = _list_deletions_near(history, namespaces, deletion.at)
+    prefix = f"sh.helm.release.v1.{name}.v"
+    deleted_revisions = [entry for entry in nearby if entry.place.name.startswith(prefix)]
+    if deleted_revisions:
+        is_present = all(entry.name in history.undone for entry in deleted_revisions)
+    else:  # A revision from before the deletion shows that Flux did not uninstall the release.
+        live_revisions = read_latest_revisions(context.cluster, release)
+        is_present = any(_existed_at(revision, deletion.at) for _, revision in live_revisions)
+    if is_present:
         return
     description = (
         f"Missing: the Helm release {release}, which {deletion.place.display_name} had deployed."
     )
     yield UndoFinding(
-        release, FindingCause.UNDEPLOYED, description, _advise(later, deletion), is_failure=True
+        release, FindingCause.UNDEPLOYED, description, _advise(nearby, deletion), is_failure=True
     )
+
+
+def _is_namespace_name(name: str) -> bool:
+    return bool(name) and is_valid_place(ObjectLocation("", "v1", "namespaces", "", name))
 
 
 def _compare_inventory(
@@ -124,26 +126,21 @@ def _compare_inventory(
     ]
     namespaces = {place.effective_namespace for place in places}
     history = context.reader.widen(plan.history, build_scope(namespaces))
-    later = _list_deletions_since(history, namespaces, deletion.at)
-    lost = _select_lost(context, places, deletion.at, later, history)
+    nearby = _list_deletions_near(history, namespaces, deletion.at)
+    lost = _select_lost(context, places, deletion.at, nearby, history)
     if lost:
         names = format_truncated_list(sorted(place.display_name for place in lost), _MAX_LISTED)
         description = (
             f"Missing, or created again without its data: {names}, which {owner} had deployed."
         )
-        remedy = _advise(
-            [
-                entry
-                for entry in later
-                if entry.place.display_name in {place.display_name for place in lost}
-            ],
-            deletion,
-        )
+        lost_names = {place.display_name for place in lost}
+        copies = [entry for entry in nearby if entry.place.display_name in lost_names]
+        remedy = _advise(copies, deletion)
         yield UndoFinding(names, FindingCause.UNDEPLOYED, description, remedy, is_failure=True)
 
 
 def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocation] | None:
-    """Returns None if its status has no such list."""
+    """Returns the objects that the status lists as deployed, or None if it has no such list."""
     status = get_mapping(deleted, "status")
     if "resources" not in status and "inventory" not in status:
         return None
@@ -153,12 +150,12 @@ def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocat
         references.append([get_string(item, field) for field in fields])
     for item in get_list(status, "inventory", "entries"):  # Flux writes `__` for a colon.
         namespace, _, rest = get_string(item, "id").partition("_")
-        parts = rest.rsplit("_", 2)
-        if len(parts) == len(("name", "group", "kind")):
-            name, group, kind = parts
-            references.append(
-                [namespace, name.replace("__", ":"), group, kind, get_string(item, "v")]
-            )
+        match rest.rsplit("_", 2):
+            case [name, group, kind]:
+                version = get_string(item, "v")
+                references.append([namespace, name.replace("__", ":"), group, kind, version])
+            case _:  # The ID is not NAMESPACE_NAME_GROUP_KIND.
+                pass
     places = []
     for namespace, name, group, kind, version in references:
         places.append(kinds.locate(f"{group}/{version}".removeprefix("/"), kind, namespace, name))
@@ -166,6 +163,7 @@ def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocat
 
 
 def _lasts(context: Context, place: ObjectLocation) -> bool:
+    """Whether the object should still exist: it is not short-lived, and not named by `--except`."""
     runs_once = would_creation_start_backup_or_job(place)
     is_short_lived = runs_once or place.qualified_resource in RECREATED_BY_CONTROLLERS
     return not (is_short_lived or context.options.is_excepted(place))
@@ -175,12 +173,12 @@ def _select_lost(
     context: Context,
     places: Sequence[ObjectLocation],
     deleted_at: datetime,
-    later: Sequence[HistoryEntry],
+    nearby: Sequence[HistoryEntry],
     history: History,
 ) -> list[ObjectLocation]:
-    """A PVC or a namespace is also lost if a new, empty one has its name."""
+    """Returns the absent objects, and the PVCs and namespaces whose names new, empty ones have."""
     live = try_reading_live_objects(context.cluster, places).found
-    restored = {entry.place.display_name for entry in later if entry.name in history.undone}
+    restored = {entry.place.display_name for entry in nearby if entry.name in history.undone}
     claims = [live[place] for place in places if place.qualified_resource == CLAIMS]
     volumes = read_volumes(context.cluster, map(get_volume_name, claims))
     lost = []
@@ -189,20 +187,20 @@ def _select_lost(
             lost.append(place)
         elif found and place.qualified_resource in (CLAIMS, "namespaces"):
             holder = volumes.get(get_volume_name(found), found)
-            if not (place.display_name in restored or _was_created_by(holder, deleted_at)):
+            if not (place.display_name in restored or _existed_at(holder, deleted_at)):
                 lost.append(place)
     return lost
 
 
-def _was_created_by(document: JsonObject, time: datetime) -> bool:
+def _existed_at(document: JsonObject, time: datetime) -> bool:
     created = parse_optional_time(get_string(document, "metadata", "creationTimestamp"))
     return created is not None and created <= time
 
 
-def _list_deletions_since(
+def _list_deletions_near(
     history: History, namespaces: Iterable[str], time: datetime
 ) -> list[HistoryEntry]:
-    """Returns those of the same accident."""
+    """Returns the deletions in the minutes before and after `time`, except those by `undo`."""
     return [
         entry
         for entry in history.list_entries(build_scope(namespaces))
@@ -213,6 +211,7 @@ def _list_deletions_since(
 
 
 def _advise(copies: Sequence[HistoryEntry], cause: HistoryEntry) -> str:
+    """Returns a sentence with the commands that restore the `copies`, other than `cause` itself."""
     by_namespace: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in copies:
         if entry.uid != cause.uid:

@@ -1,4 +1,7 @@
-"""Reads the objects back, and plans again: what then remains to do was not done."""
+"""Checks that the steps have worked: it reads their objects back, and plans each step again.
+
+If the new plan still has something to write, the step has not worked.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -20,12 +23,13 @@ from countersign.features.undo.cli.read.live import (
 )
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import get_owner_uids, get_uid, is_terminating
+from countersign.kube.document import JsonObject, get_owner_uids, get_uid, is_terminating
 
 
 class StepResult(NamedTuple):
     planned: UndoStep
     remaining: UndoStep
+    """What is left to do afterwards. Its obstacles say why the object is not as it was before."""
     has_failed: bool
     """Whether it failed while the plan was applied."""
 
@@ -67,6 +71,7 @@ def explain_obstacles(step: UndoStep, cause: FindingCause) -> UndoFinding:
 def _verify_step(
     cluster: KubectlClient, step: UndoStep, live: LiveObjects, plan: Sequence[UndoStep]
 ) -> UndoStep:
+    """Returns what is left to do of a written step. Its obstacles say what has not worked."""
     found = live.found[step.place]
     if step.place in live.errors:
         return step.skip(StepCause.READ_FAILED.of(live.errors[step.place]))
@@ -78,17 +83,29 @@ def _verify_step(
         return step.take(UndoAction.NOTHING)
     if step.recreates and is_deleted(found):
         return step.skip(StepCause.DELETED_AGAIN.of())
-    after = excuse_autoscaled_replicas(cluster, plan_undo_step(step.changes, found), plan)
-    if differs_only_in_replicas(after) and is_autoscaled(cluster, after):
-        return after.take(UndoAction.NOTHING)
-    if after.action is UndoAction.DIFFERS and step.action is UndoAction.RESTORE:
-        # It may have gained defaults.
-        if not any(
-            "old" in each for each in compare_with_recreated(step.place, step.wanted, found)
-        ):
-            return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
-    elif after.action is UndoAction.DIFFERS and step.action is UndoAction.REPLACE:
-        return after.skip(StepCause.MUTATED.of())
-    elif after.writes and after.action is not UndoAction.FINISH:
-        return after.skip(StepCause.STILL_DIFFERS.of())
-    return after
+    return _verify_fields(cluster, step, found, plan)
+
+
+def _verify_fields(
+    cluster: KubectlClient, step: UndoStep, found: JsonObject, plan: Sequence[UndoStep]
+) -> UndoStep:
+    """Plans the step again, against the object that was `found` after the write.
+
+    A remaining difference is an obstacle, unless an autoscaler or a default has caused it.
+    """
+    again = plan_undo_step(step.changes, found)
+    again = excuse_autoscaled_replicas(cluster, again, plan)
+    if differs_only_in_replicas(again) and is_autoscaled(cluster, again):
+        return again.take(UndoAction.NOTHING)
+    differs = again.action is UndoAction.DIFFERS
+    if differs and step.action is UndoAction.RESTORE:
+        fields = compare_with_recreated(step.place, step.wanted, found)
+        if any("old" in field for field in fields):  # A field of the copy was changed or removed.
+            return again
+        # The object has only gained fields, such as defaults.
+        return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
+    if differs and step.action is UndoAction.REPLACE:
+        return again.skip(StepCause.MUTATED.of())
+    if again.writes and again.action is not UndoAction.FINISH:
+        return again.skip(StepCause.STILL_DIFFERS.of())
+    return again
