@@ -21,6 +21,7 @@ from countersign.features.undo.cli.history_health import (
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.read.cascades import name_requester
+from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -89,7 +90,7 @@ _SHOWN_VERDICTS: Final = UNDO_VALUES | {
     UndoState.UNREADABLE: f"no: you may not read it{ADMINISTRATOR_HINT}",
     UndoState.UNKNOWN: "no: it cannot be checked. `undo` says why",
 }
-"""What people read. This wording may change."""
+"""The column CAN UNDO, which people read. This wording may change."""
 _EXAMPLES: Final = """\
   {program} changes --by kiro --since 2h    list the changes, one row per object
   {program} changes change-3f9a1c0b77d2     show the diff of one change
@@ -111,10 +112,8 @@ def changes_command(arguments: Sequence[str]) -> int:
     add_history_filter_flags(parser)
     add_output_flag(parser, "the changes")
     options = parser.parse_intermixed_args(arguments)
-    cluster, choice = (
-        build_kubectl(options),
-        HistoryFilter(options.by, options.since, options.namespace, options.names),
-    )
+    cluster = build_kubectl(options)
+    choice = HistoryFilter(options.by, options.since, options.namespace, options.names)
     command = shlex.join(["changes", *arguments])
     with cluster.share_login(), explain_permission_errors(cluster, command):
         show_changes(
@@ -131,62 +130,102 @@ def show_changes(
     *,
     output_format: str = "",
 ) -> None:
-    """Raises CountersignError."""
+    """Prints the recorded changes that the filter matches, and whether each can be undone.
+
+    It prints a document if there is an `output_format`, diffs if the filter has names, and
+    otherwise a table with one row for each object. Raises CountersignError.
+    """
     reader = HistoryReader(cluster)
     history = read_history_for_changes(reader, history_filter)
+    # The entries that the filter does not match still show which changes the API server stored.
     evidence = history.list_entries(history.scope._replace(since=history_filter.since))
     entries = match_entries(reader.store, history, history_filter, evidence)
     if not (history_filter.names or history_filter.namespace):
-        entries = [each for each in entries if each.author]
+        # Leave out what the built-in controllers did, such as the garbage collector.
+        entries = [entry for entry in entries if entry.author]
     changes = reader.load_changes(history, entries, evidence)
-    live = try_reading_live_objects(cluster, (each.entry.place for each in changes))
-    steps = plan_undo(changes, live.found, live.errors)
-    of = {each[-1].entry.place: each for each in group_changes_by_object(changes)}
-    assessed = [row for step in steps for row in assess_changes(step, of[step.place])]
-    connections = (RecordedChange(each, {}) for each in entries if each.operation == CONNECT)
-    assessed += [(each, UndoState.IRREVERSIBLE) for each in connections]
-    assessed.sort(key=lambda row: row[0].entry.at)
-    changes = [each for each in changes if each.selected]
-    reach = _summarize_history_time_range(reader.read_eviction_times(), changes, history_filter)
+    assessed = _assess_against_cluster(cluster, changes, entries)
+    selected = [change for change in changes if change.selected]
+    reach = _summarize_history_time_range(reader.read_eviction_times(), selected, history_filter)
+
     if output_format:
-        listed_changes = [_render_change(each, state) for each, state in assessed]
+        listed_changes = [_render_change(change, state) for change, state in assessed]
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
-    rows = [(each, _SHOWN_VERDICTS[state].format(lost=each.why_lost)) for each, state in assessed]
+
+    rows = []
+    for change, state in assessed:
+        verdict = _SHOWN_VERDICTS[state].format(lost=change.why_lost)
+        rows.append((change, verdict))
+    _warn_of_history_problems(terminal, reader, history)
+    if rows and history_filter.names:
+        for change, verdict in rows:
+            _print_diff(terminal, change, verdict)
+        return
+    if rows:
+        _print_table(terminal, rows, now)
+    elif selected:  # The filter matches entries, but the API server never stored them, for example.
+        terminal.print_line(
+            "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
+        )
+    else:
+        terminal.print_line(suggest_matching_filters(reader, history, history_filter.namespace))
+    _warn_of_evictions(terminal, reach)
+
+
+def _assess_against_cluster(
+    cluster: KubectlClient, changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
+) -> list[tuple[RecordedChange, UndoState]]:
+    """Returns the selected changes, the oldest first, each with whether it can be undone.
+
+    It plans an undo to find that out. A connection such as `exec` changes no object, so it is only
+    among the selected `entries`, and not among the `changes`.
+    """
+    live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
+    steps = plan_undo(changes, live.found, live.errors)
+    by_object = {group[-1].entry.place: group for group in group_changes_by_object(changes)}
+    assessed = []
+    for step in steps:
+        assessed += assess_changes(step, by_object[step.place])
+    connections = [entry for entry in entries if entry.operation == CONNECT]
+    assessed += [(RecordedChange(entry, {}), UndoState.IRREVERSIBLE) for entry in connections]
+    return sorted(assessed, key=lambda pair: pair[0].entry.at)
+
+
+def _warn_of_history_problems(terminal: Terminal, reader: HistoryReader, history: History) -> None:
     if not reader.store.is_on:
         terminal.print_line(
             style_yellow(
                 "The history is turned off, so new changes are not recorded and cannot be undone. To turn it on, set the Helm value history.enabled=true."
             )
         )
-    for warning in filter(
-        None, (read_history_write_error(cluster), describe_invalid_entries(reader.store, history))
-    ):
-        terminal.print_line(style_yellow(warning))
-    if not rows:
-        terminal.print_line(
-            "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
-            if changes
-            else suggest_matching_filters(reader, history, history_filter.namespace)
-        )
-    elif history_filter.names:
-        for change, verdict in rows:
-            _print_diff(terminal, change, verdict)
-        return
-    else:
-        grouped: dict[str, list[tuple[RecordedChange, str]]] = {}
-        for row in rows:
-            grouped.setdefault(row[0].entry.place.display_name, []).append(row)
-        terminal.print_table(
-            ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
-            [_format_table_row(each, now) for each in grouped.values()],
-        )
-        terminal.print_line(
-            f"Changes: {len(rows)}. Objects: {len(grouped)}. NAME is each object's latest change."
-        )
-        terminal.print_line(
-            f"\nTo undo one change: {get_program_name()} undo NAME\nTo undo all changes of an agent: {get_program_name()} undo --by AGENT --since TIME"
-        )
+    if write_error := read_history_write_error(reader.cluster):
+        terminal.print_line(style_yellow(write_error))
+    if invalid_entries := describe_invalid_entries(reader.store, history):
+        terminal.print_line(style_yellow(invalid_entries))
+
+
+def _print_table(
+    terminal: Terminal, rows: Sequence[tuple[RecordedChange, str]], now: datetime
+) -> None:
+    """Prints one line for each object. `rows` has each change, and whether it can be undone."""
+    by_object: dict[str, list[tuple[RecordedChange, str]]] = {}
+    for change, verdict in rows:
+        by_object.setdefault(change.entry.place.display_name, []).append((change, verdict))
+    terminal.print_table(
+        ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
+        [_format_table_row(group, now) for group in by_object.values()],
+    )
+    terminal.print_line(
+        f"Changes: {len(rows)}. Objects: {len(by_object)}. NAME is each object's latest change."
+    )
+    terminal.print_line(
+        f"\nTo undo one change: {get_program_name()} undo NAME\nTo undo all changes of an agent: {get_program_name()} undo --by AGENT --since TIME"
+    )
+
+
+def _warn_of_evictions(terminal: Terminal, reach: JsonObject) -> None:
+    """`reach` is the result of `_summarize_history_time_range`."""
     for agent, times in reach.items():
         for pool in (DELETIONS, UPDATES):
             if pool in times:
@@ -274,7 +313,7 @@ def _describe_action(entry: HistoryEntry) -> str:
 
 
 def _join_verdicts(verdicts: Sequence[str]) -> str:
-    """That of the latest change comes first, because the row has that change's name."""
+    """Puts the latest change's verdict first, because the row has that change's name."""
     latest = verdicts[-1]
     if earlier := [each for each in dict.fromkeys(verdicts) if each != latest]:
         return f"{latest} (earlier changes: {'; '.join(earlier)})"

@@ -10,7 +10,7 @@ from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.confirmation import prompt_user
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, style_bold, style_green, style_red
+from countersign.cli.terminal import Part, Terminal, style_bold, style_green, style_red
 from countersign.features.undo.cli.apply.records import annotate_record
 from countersign.features.undo.cli.dialog import explain_permission_errors, wait_until
 from countersign.features.undo.cli.discard_history import (
@@ -20,6 +20,7 @@ from countersign.features.undo.cli.discard_history import (
     list_entries_of_namespace,
 )
 from countersign.features.undo.cli.disk_choice import choose_disk
+from countersign.features.undo.cli.read.claims import is_bound
 from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
@@ -126,7 +127,9 @@ def discard_retained_data(
         terminal.print_line(
             f"Still retained: {record.target_description}. To discard it, run: {get_program_name()} discard {record.name}"
         )
-    return int(bool(others and not chosen and not entries))
+    if others and not chosen and not entries:  # Nothing was deleted.
+        return 1
+    return 0
 
 
 def _discard_deletions(
@@ -139,52 +142,28 @@ def _discard_deletions(
     *,
     yes: bool,
 ) -> None:
-    """`entries` are deleted too."""
+    """Shows what will be lost, asks the user, and deletes the data of the `chosen` deletions.
+
+    It annotates their records, and waits until the operator has given each volume its original
+    reclaim policy back. That deletes the disk, unless a PVC uses it. Then it deletes the history
+    `entries`. `name` is what the user typed, or "" for `--all`.
+    """
     volumes = _select_volumes(retained, chosen, is_all=not name)
     if not volumes and not chosen:
         terminal.print_line(
             _describe_remaining_history(cluster) or "There is no retained data to delete."
         )
         return
-    released = [
-        volume for volume, each in volumes.items() if get_string(each, "status", "phase") != "Bound"
-    ]
-    in_use = [volume for volume in volumes if volume not in released]
-    own_policy = [each for record in chosen for each in record.volumes if each.policy == "Retain"]
-    title = "all deletions"
-    what = "the word all"
-    answer = "all"
-    if name and len(chosen) == 1:
-        title = chosen[0].target_description
-        what = f"the name {chosen[0].display_name}"
-        answer = chosen[0].display_name
-    elif name:
-        title = f"namespace {name}"
-        what = f"the name {name}"
-        answer = name
-    deleted = [_describe_volume(volumes[each]) for each in released]
-    deleted += filter(None, map(_describe_recorded_objects, chosen))
+    released = [volume for volume in volumes.values() if not is_bound(volume)]
+    in_use = [volume for volume in volumes.values() if is_bound(volume)]
+    title, expected_answer = _name_deletions(chosen, name)
     terminal.print_line(style_bold(f"Permanently delete the retained data of {title}"))
-    terminal.print_titled_rows(
-        [
-            (
-                "Permanently deleted",
-                [style_red(each) for each in deleted] or ["no volumes"],
-            ),
-            (
-                "History entries",
-                [style_red(f"{len(entries)}, with the recorded objects")] if entries else [],
-            ),
-            ("Not deleted (in use)", [_describe_volume(volumes[each]) for each in in_use]),
-            ("Not deleted (own Retain policy)", format_volume_lines(own_policy)),
-        ]
-    )
-    if (
-        not yes
-        and prompt_user(terminal, f"This cannot be undone. To continue, type {what}: ", "--yes")
-        != answer
-    ):
-        raise CountersignError("Cancelled. Nothing was changed.")
+    terminal.print_titled_rows(_list_consequences(chosen, released, in_use, entries))
+    if not yes:
+        what = f"the name {expected_answer}" if name else "the word all"
+        question = f"This cannot be undone. To continue, type {what}: "
+        if prompt_user(terminal, question, "--yes") != expected_answer:
+            raise CountersignError("Cancelled. Nothing was changed.")
     for record in chosen:
         annotate_record(cluster, record, {ANNOTATION_DISCARD: "true"})
     _wait_until_discarded(cluster, terminal, chosen, volumes)
@@ -194,13 +173,46 @@ def _discard_deletions(
         style_green("Done."),
         f" Volumes deleted: {len(released)}. Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
     )
-    if not name and (rest := _describe_remaining_history(cluster)):
-        terminal.print_line(rest)
+    if not name and (remaining_history := _describe_remaining_history(cluster)):
+        terminal.print_line(remaining_history)
     if in_use:
         terminal.print_line(
             "While an approval to delete these volumes is still valid, Countersign retains them again after a minute. "
             "If you are uninstalling Countersign, do that now."
         )
+
+
+def _name_deletions(chosen: Sequence[DeletionRecord], name: str) -> tuple[str, str]:
+    """Returns what the heading calls the deletions, and what the user must type to confirm."""
+    if not name:
+        return "all deletions", "all"
+    if len(chosen) == 1:
+        return chosen[0].target_description, chosen[0].display_name
+    return f"namespace {name}", name
+
+
+def _list_consequences(
+    chosen: Sequence[DeletionRecord],
+    released: Sequence[JsonObject],
+    in_use: Sequence[JsonObject],
+    entries: Sequence[HistoryEntry],
+) -> list[tuple[str, Sequence[Part]]]:
+    """Returns the titled rows that say what is deleted, and which volumes are not."""
+    deleted = [_describe_volume(volume) for volume in released]
+    with_own_policy = []
+    for record in chosen:
+        if objects := _describe_recorded_objects(record):
+            deleted.append(objects)
+        with_own_policy += [volume for volume in record.volumes if volume.policy == "Retain"]
+    history_lines = []
+    if entries:
+        history_lines.append(style_red(f"{len(entries)}, with the recorded objects"))
+    return [
+        ("Permanently deleted", [style_red(line) for line in deleted] or ["no volumes"]),
+        ("History entries", history_lines),
+        ("Not deleted (in use)", [_describe_volume(volume) for volume in in_use]),
+        ("Not deleted (own Retain policy)", format_volume_lines(with_own_policy)),
+    ]
 
 
 def _select_records(
@@ -242,7 +254,7 @@ def _select_records(
 def _select_volumes(
     volumes: Mapping[str, JsonObject], records: Sequence[DeletionRecord], *, is_all: bool
 ) -> dict[str, JsonObject]:
-    """The volumes that get their reclaim policy back when these records are discarded."""
+    """Returns the volumes that get their reclaim policy back when these records are discarded."""
     from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
 
     names = {each.name for each in records}
@@ -323,7 +335,7 @@ def _is_volume_cleanup_pending(volume: JsonObject) -> bool:
 
 
 def _describe_recorded_objects(record: DeletionRecord) -> str:
-    """What is deleted with the record besides its volumes; "" if nothing."""
+    """Says what is deleted with the record besides its volumes, or returns "" if nothing is."""
     if record.scope:
         return f"the recorded objects of {record.target_description}, including any Secrets"
     if record.packed_manifests:

@@ -136,7 +136,8 @@ def _open_context(
     records, store = run_concurrently(
         lambda: list_deletion_records(cluster, terminal), lambda: find_history_store(cluster)
     )
-    # A rollback to an older chart leaves the history behind. A record proves that it existed.
+    # A rollback to a chart without the history removes the ClusterRoleBinding by which we find the
+    # history, but not its entries. A record with the key `history` proves that there was one.
     if not store.is_installed and len(wanted.names) == 1:
         for record in list_records_named(records, wanted.qualify(wanted.names[0])):
             if record.scope:

@@ -124,32 +124,45 @@ def _continues_object_name(first: str, second: str) -> bool:
 def _parse_arguments(
     parser: argparse.ArgumentParser, arguments: Sequence[str]
 ) -> argparse.Namespace:
-    """Parses `--wait=DURATION` itself, since argparse would also take NAME in `--wait NAME`."""
-    others: list[str] = []
+    """Parses the arguments. It first handles three spellings that `parser` does not know.
+
+    - `--dry-run=client` and `--dry-run=server`, as in kubectl, mean `--dry-run`.
+    - In `--except secrets shop/login`, the two words are one value.
+    - `--wait=10m` sets the timeout. To argparse, `--wait` has no value, because it would otherwise
+      take the NAME in `undo --wait NAME` for one.
+    """
+    words: list[str] = []
     timeout = None
     for word in arguments:
-        if word in ("--dry-run=client", "--dry-run=server"):  # kubectl's spellings
-            others.append("--dry-run")
-            continue
-        if others[-2:-1] == ["--except"] and _continues_object_name(others[-1], word):
-            others[-1] += f" {word}"
-            continue
-        if others[-1:] == ["--wait"] and re.match(durations.PATTERN, word):
+        follows_except_value = words[-2:-1] == ["--except"]
+        follows_wait = words[-1:] == ["--wait"]
+        if word in ("--dry-run=client", "--dry-run=server"):
+            words.append("--dry-run")
+        elif follows_except_value and _continues_object_name(words[-1], word):
+            words[-1] += f" {word}"
+        elif follows_wait and re.match(durations.PATTERN, word):
             parser.error(f"argument --wait: write the duration with an equals sign: --wait={word}")
-        if not word.startswith("--wait="):
-            others.append(word)
-            continue
-        try:
-            timeout = durations.parse_duration(word.removeprefix("--wait="))
-        except ValueError as error:
-            parser.error(f"argument --wait: {error}")
-    options = parser.parse_intermixed_args(others)
+        elif word.startswith("--wait="):
+            try:
+                timeout = durations.parse_duration(word.removeprefix("--wait="))
+            except ValueError as error:
+                parser.error(f"argument --wait: {error}")
+        else:
+            words.append(word)
+    options = parser.parse_intermixed_args(words)
     if timeout is not None:
         options.wait = timeout
-    if options.all_deletions and (options.by or options.name):
+    if options.all_deletions:
+        _check_filters_of_all_deletions(parser, options)
+    return options
+
+
+def _check_filters_of_all_deletions(
+    parser: argparse.ArgumentParser, options: argparse.Namespace
+) -> None:
+    if options.by or options.name:
         parser.error(
             "argument --all-deletions: it selects everybody's deletions, so leave out --by and NAME"
         )
-    if options.all_deletions and not (options.namespace and options.since):
+    if not (options.namespace and options.since):
         parser.error("argument --all-deletions: add both -n NAMESPACE and --since TIME")
-    return options

@@ -78,7 +78,8 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
     terminal.print_line(f"Volumes with their own reclaim policy again: {len(bound) - failures}.")
     if failures:
         terminal.print_line("Fix the errors above, then run the same command again.")
-    return int(bool(failures))
+        return 1
+    return 0
 
 
 def _list_uids_of_pvcs_in_use(cluster: KubectlClient) -> set[str]:
