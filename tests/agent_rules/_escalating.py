@@ -14,7 +14,7 @@ from tests.policies._hardened import build_request as asking
 from tests.support.admission import list_called_rule_webhooks
 from tests.support.agent_rules import compile_admission_objects
 
-STRENGTH = PrivilegedAccounts(
+PRIVILEGED = PrivilegedAccounts(
     accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | {("shop", "known"), ("ops", "*")},
     namespaces=frozenset({KUBE_SYSTEM, "shop", "ops"}),
     cross_namespace=frozenset({KUBE_SYSTEM, "ops"}),
@@ -23,7 +23,7 @@ STRENGTH = PrivilegedAccounts(
     any_namespace_roles=frozenset({"strong"}),
     roles=frozenset({("shop", "strong")}),
 )
-ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), strength=STRENGTH)
+ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), privileged=PRIVILEGED)
 
 
 def build_labelled_request(operation, resource, new=None, old=None, **more):
@@ -34,9 +34,9 @@ def build_labelled_request(operation, resource, new=None, old=None, **more):
     return asking(operation, resource, new, old, **more)
 
 
-WITHOUT_THE_DOOR = [
+POLICIES_ONLY = [
     compile_admission_objects(
-        replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), strength=STRENGTH
+        replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), privileged=PRIVILEGED
     )
     for why in ("older_webhooks", "may_hibernate")
 ]
@@ -49,7 +49,7 @@ def assert_denied_everywhere(request, *words, built=ALL):
     hardened.assert_denied(request, *words, built=built)
     # An older webhook reads the pod itself, so no policy denies that request.
     if built is ALL and (request.operation != "CONNECT" or not request.read):
-        for each in WITHOUT_THE_DOOR:
+        for each in POLICIES_ONLY:
             hardened.assert_denied(request, built=each)
 
 
@@ -57,6 +57,6 @@ def assert_allowed_everywhere(request):
     """Asserts that the request is allowed, even while the webhook is down. Only `exec` needs the
     webhook.
     """
-    for each in (ALL, *WITHOUT_THE_DOOR):
+    for each in (ALL, *POLICIES_ONLY):
         hardened.assert_allowed(request, built=each)
     assert set(list_called_rule_webhooks(ALL, request)) <= {"agents-pods"}

@@ -132,7 +132,7 @@ ACCOUNT_USES = [
     build_account_creation,
     build_account_annotation_update,
 ]
-each_deed = pytest.mark.parametrize("deed", ACCOUNT_USES)
+for_each_account_use = pytest.mark.parametrize("build_use", ACCOUNT_USES)
 
 
 @pytest.fixture
@@ -155,13 +155,13 @@ def compile_with_cloud_account(site=SITE, identities=IDENTITIES, **more):
     )
 
 
-@pytest.mark.parametrize("deed", [*ACCOUNT_USES, build_token_secret_request])
-def test_cloud_account_use_calls_the_webhook_once_for_users_who_need_approval(deed):
+@pytest.mark.parametrize("build_use", [*ACCOUNT_USES, build_token_secret_request])
+def test_cloud_account_use_calls_the_webhook_once_for_users_who_need_approval(build_use):
     built, person = (
         compile_with_cloud_account(protect_from=ProtectFrom.EVERYONE),
-        replace(deed(), user=ALICE),
+        replace(build_use(), user=ALICE),
     )
-    assert [name[:7] for name in list_called_rule_webhooks(built, deed())] == ["agents-"]
+    assert [name[:7] for name in list_called_rule_webhooks(built, build_use())] == ["agents-"]
     assert (
         list_called_rule_webhooks(built, person)
         == list_called_rule_webhooks(
@@ -178,12 +178,14 @@ def test_cloud_account_use_calls_the_webhook_once_for_users_who_need_approval(de
         == []
     )
     for machine in (GARDENER, "system:node:one", "system:serviceaccount:argo:controller"):
-        assert list_called_rule_webhooks(built, replace(deed(), user=machine)) == []
+        assert list_called_rule_webhooks(built, replace(build_use(), user=machine)) == []
     for who in (KIRO, ALICE):
-        assert bool(list_called_rule_webhooks(built, replace(deed("app"), user=who))) is (
-            deed is build_exec_request
+        assert bool(list_called_rule_webhooks(built, replace(build_use("app"), user=who))) is (
+            build_use is build_exec_request
         )
-    said = collect_denials(compile_with_cloud_account(replace(SITE, older_webhooks=True)), deed())
+    said = collect_denials(
+        compile_with_cloud_account(replace(SITE, older_webhooks=True)), build_use()
+    )
     assert said
     assert "ERROR" not in str(said)
 
@@ -196,24 +198,24 @@ def test_cloud_account_that_needs_no_approval_does_not_change_the_admission_poli
     )
 
 
-@each_deed
+@for_each_account_use
 @pytest.mark.parametrize("who", [KIRO_USER, build_user_info(ALICE)], ids=["agent", "person"])
-def test_using_a_cloud_account_requires_approval(story, deed, who):
-    assert send_to_webhook(story, deed(), build_user_info(ALICE)).allowed
+def test_using_a_cloud_account_requires_approval(story, build_use, who):
+    assert send_to_webhook(story, build_use(), build_user_info(ALICE)).allowed
     story.update_spec("protectedenvironments", "cloud", protectFrom="People")
-    assert send_to_webhook(story, deed("planner"), who).allowed
-    assert not send_to_webhook(story, replace(deed(), dry_run=True), who).allowed
-    name = get_change_request_name(send_to_webhook(story, deed(), who))
+    assert send_to_webhook(story, build_use("planner"), who).allowed
+    assert not send_to_webhook(story, replace(build_use(), dry_run=True), who).allowed
+    name = get_change_request_name(send_to_webhook(story, build_use(), who))
     assert ROLE in story.world.list_change_requests()[0].change.lines[0]
     assert not story.sign(name, "alice").allowed
     story.sign(name)
-    assert send_to_webhook(story, deed(), who).reason is Reason.APPROVED
+    assert send_to_webhook(story, build_use(), who).reason is Reason.APPROVED
     story.wait(HOUR)
-    assert send_to_webhook(story, deed(), who).reason is Reason.PENDING
+    assert send_to_webhook(story, build_use(), who).reason is Reason.PENDING
 
 
 @pytest.mark.parametrize(
-    ("deed", "digest"),
+    ("build_use", "digest"),
     [
         (build_token_request, "58276832670f6542da90677e257d9fa599acec0ee245943a8eb05a3021705e00"),
         (build_pod_request, "faea3fa78983679550429c014c88e7bb59a469a64cd04cdb3bc56d5725e096d5"),
@@ -224,9 +226,9 @@ def test_using_a_cloud_account_requires_approval(story, deed, who):
         ),
     ],
 )
-def test_cloud_access_request_hashes_match_the_known_test_vectors(story, deed, digest):
+def test_cloud_access_request_hashes_match_the_known_test_vectors(story, build_use, digest):
     """Never change these digests, because existing signatures cannot be migrated."""
-    send_to_webhook(story, deed())
+    send_to_webhook(story, build_use())
     assert story.world.list_change_requests()[0].change.new == f"sha256:{digest}"
 
 
@@ -322,14 +324,15 @@ def test_other_ways_to_use_a_cloud_account_are_denied_and_point_to_the_cloud_com
 
 
 @pytest.mark.parametrize(
-    "deed", [build_token_request, build_token_secret_request, lambda: build_exec_request("missing")]
+    "build_use",
+    [build_token_request, build_token_secret_request, lambda: build_exec_request("missing")],
 )
 @pytest.mark.parametrize("reason", [Reason.AUDIT, Reason.EXCEPTED, Reason.GLASS_BROKEN])
 def test_people_may_use_cloud_accounts_in_audit_mode_when_exempt_or_during_break_glass(
-    story, deed, reason
+    story, build_use, reason
 ):
     story.update_spec("protectedenvironments", "cloud", protectFrom="People")
-    assert not send_to_webhook(story, deed(), build_user_info(ALICE)).allowed
+    assert not send_to_webhook(story, build_use(), build_user_info(ALICE)).allowed
     name, spec = {
         Reason.AUDIT: ("cloud", {"mode": "Audit"}),
         Reason.EXCEPTED: ("cloud", {"except": [{"kind": "User", "name": ALICE}]}),
@@ -339,8 +342,8 @@ def test_people_may_use_cloud_accounts_in_audit_mode_when_exempt_or_during_break
         ),
     }[reason]
     story.update_spec("protectedenvironments", name, **spec)
-    assert send_to_webhook(story, deed(), build_user_info(ALICE)).reason is reason
-    assert not send_to_webhook(story, deed()).allowed
+    assert send_to_webhook(story, build_use(), build_user_info(ALICE)).reason is reason
+    assert not send_to_webhook(story, build_use()).allowed
 
 
 def test_extending_a_cloud_accounts_access_duration_needs_a_new_approval(story):

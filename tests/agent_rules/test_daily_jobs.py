@@ -32,7 +32,7 @@ class RbacTrackingCluster:
 
     def compile_admission_objects(self):
         found = find_privileged_accounts(self.roles, self.bindings, ActorDirectory(IDENTITIES, ()))
-        return compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), strength=found)
+        return compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), privileged=found)
 
     def store_rbac_object(self, step):
         if step.resource in ("roles", "clusterroles"):

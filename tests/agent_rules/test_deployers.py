@@ -8,7 +8,7 @@ from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.agent_rules._approved_access import grant_permission
 from tests.agent_rules._escalating import (
-    STRENGTH,
+    PRIVILEGED,
     assert_allowed_everywhere,
     assert_denied_everywhere,
     build_labelled_request,
@@ -26,7 +26,7 @@ GROUPS = {
     **dict.fromkeys(("applications", "applicationsets"), "argoproj.io"),
 }
 WITHOUT_LABELS = compile_admission_objects(
-    replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH
+    replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), privileged=PRIVILEGED
 )
 GIT = {"kind": "GitRepository", "name": "shop", "namespace": "payments"}
 

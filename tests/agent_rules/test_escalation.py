@@ -14,7 +14,7 @@ from countersign.rbac.privileged_accounts import (
 )
 from tests.agent_rules._escalating import (
     ALL,
-    STRENGTH,
+    PRIVILEGED,
     assert_allowed_everywhere,
     assert_denied_everywhere,
     build_labelled_request,
@@ -351,7 +351,7 @@ class TestPrivilegedServiceAccounts:
         for body in (build_deployment(serviceAccountName="strong"), build_deployment()):
             assert "may not run workloads as" in ALL.evaluate_agent_rules(
                 build_labelled_request(
-                    "CREATE", "deployments", body, group="apps", rights=frozenset({right})
+                    "CREATE", "deployments", body, group="apps", permissions=frozenset({right})
                 )
             )
 
@@ -361,9 +361,9 @@ class TestPrivilegedServiceAccounts:
     ):
         group, carrier = POD_TEMPLATE_KINDS[resource]
         body = carrier({"serviceAccountName": "strong", "containers": []})
-        rights = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
+        permissions = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
         assert_denied_everywhere(
-            build_labelled_request("CREATE", resource, body, group=group, rights=rights),
+            build_labelled_request("CREATE", resource, body, group=group, permissions=permissions),
             "ServiceAccount",
         )
         assert_allowed_everywhere(
@@ -372,7 +372,7 @@ class TestPrivilegedServiceAccounts:
                 resource,
                 body,
                 group=group,
-                rights=frozenset({("", "configmaps", "delete")}),
+                permissions=frozenset({("", "configmaps", "delete")}),
             )
         )
         assert_allowed_everywhere(
@@ -382,12 +382,12 @@ class TestPrivilegedServiceAccounts:
                 {**body, "metadata": {"name": "x", "labels": {"a": "b"}}},
                 body,
                 group=group,
-                rights=rights,
+                permissions=permissions,
             )
         )
 
     def test_existing_privileged_workload_may_be_scaled_and_restarted_but_not_changed(self):
-        rights = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
+        permissions = frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]})
         before = build_deployment(3, serviceAccountName="strong")
         assert_allowed_everywhere(
             build_labelled_request(
@@ -396,7 +396,7 @@ class TestPrivilegedServiceAccounts:
                 build_deployment(1, serviceAccountName="strong"),
                 before,
                 group="apps",
-                rights=rights,
+                permissions=permissions,
             )
         )
         other = build_deployment(
@@ -404,7 +404,7 @@ class TestPrivilegedServiceAccounts:
         )
         assert_denied_everywhere(
             build_labelled_request(
-                "UPDATE", "deployments", other, before, group="apps", rights=rights
+                "UPDATE", "deployments", other, before, group="apps", permissions=permissions
             ),
             "ServiceAccount",
         )
@@ -442,7 +442,7 @@ class TestPrivilegedServiceAccounts:
                 "pods/ephemeralcontainers",
                 after,
                 before,
-                rights=frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]}),
+                permissions=frozenset({PRIVILEGED_PERMISSIONS["deletes claims"]}),
             ),
             "ServiceAccount",
         )
@@ -456,7 +456,7 @@ class TestPrivilegedServiceAccounts:
                 body,
                 group="apps",
                 place="agents",
-                rights=frozenset(PRIVILEGED_PERMISSIONS.values()),
+                permissions=frozenset(PRIVILEGED_PERMISSIONS.values()),
             )
         )
 
@@ -470,7 +470,7 @@ class TestPrivilegedServiceAccounts:
                 body,
                 group="apps",
                 place="robots",
-                rights=frozenset(PRIVILEGED_PERMISSIONS.values()),
+                permissions=frozenset(PRIVILEGED_PERMISSIONS.values()),
             ),
         )
         assert "as another agent" in said
@@ -501,7 +501,7 @@ class TestPrivilegedServiceAccounts:
         self,
     ):
         built = compile_admission_objects(
-            SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), strength=STRENGTH
+            SITE, IDENTITIES, (replace(DEFAULT, mode=Mode.AUDIT),), privileged=PRIVILEGED
         )
         assert (
             collect_denials(
@@ -735,7 +735,7 @@ class TestRbacWrites:
 
     def test_agent_cannot_bind_a_privileged_role_even_without_mutating_admission_policies(self):
         older = compile_admission_objects(
-            replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), strength=STRENGTH
+            replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), privileged=PRIVILEGED
         )
         assert_denied_everywhere(
             asking(

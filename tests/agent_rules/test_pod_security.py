@@ -7,7 +7,7 @@ import pytest
 from countersign.agent_rules.pod_security import evaluate_label_change
 from countersign.agent_rules.rule import RuleContext
 from countersign.decision.request import Operation, Request, UserInfo
-from tests.agent_rules._escalating import WITHOUT_THE_DOOR
+from tests.agent_rules._escalating import POLICIES_ONLY
 from tests.policies._cluster import AGENT_LABELS, AGENTS_ONLY, ALICE, DEFAULT, KIRO
 from tests.support.admission import SimulatedRequest, collect_denials, list_called_rule_webhooks
 from tests.support.agent_rules import REQUIRES_APPROVAL_PREFIX
@@ -94,7 +94,7 @@ def test_agent_is_told_to_create_a_privileged_namespace_first_and_then_label_it(
     assert "Create the namespace without that label, and then add it" in said
 
 
-@pytest.mark.parametrize("built", WITHOUT_THE_DOOR)
+@pytest.mark.parametrize("built", POLICIES_ONLY)
 @pytest.mark.parametrize("write", [build_creation(PRIVILEGED), build_update({}, PRIVILEGED)])
 def test_policies_that_replace_the_webhook_deny_privileged_and_promise_no_approval(built, write):
     [said] = collect_denials(built, write)

@@ -67,13 +67,17 @@ def request_workload(story, by=KIRO_USER, name="job", **spec):
     )
 
 
-each_deed = pytest.mark.parametrize("deed", [request_exec, request_token, request_workload])
+for_each_access_request = pytest.mark.parametrize(
+    "request_access", [request_exec, request_token, request_workload]
+)
 
 
-@each_deed
-def test_privileged_access_requires_an_approval_that_lasts_one_hour_for_one_agent(story, deed):
+@for_each_access_request
+def test_privileged_access_requires_an_approval_that_lasts_one_hour_for_one_agent(
+    story, request_access
+):
     story.update_spec("protectedenvironments", "default", approvals={"useWithin": "8h"})
-    name = get_change_request_name(deed(story))
+    name = get_change_request_name(request_access(story))
     [request] = story.world.list_change_requests()
     assert (
         "the ServiceAccount cleaner, which may delete persistentvolumeclaims in payments"
@@ -82,14 +86,14 @@ def test_privileged_access_requires_an_approval_that_lasts_one_hour_for_one_agen
     assert not story.sign(name, "alice").allowed
     assert story.sign(name).allowed
     story.wait(HOUR - MINUTE)
-    assert deed(story).reason is Reason.APPROVED
-    assert deed(story, story.add_agent("other")).reason is Reason.PENDING
+    assert request_access(story).reason is Reason.APPROVED
+    assert request_access(story, story.add_agent("other")).reason is Reason.PENDING
     story.wait(MINUTE)
-    assert get_change_request_name(deed(story)) != name
+    assert get_change_request_name(request_access(story)) != name
 
 
 @pytest.mark.parametrize(
-    ("deed", "resource", "digest"),
+    ("request_access", "resource", "digest"),
     [
         (
             request_exec,
@@ -109,10 +113,10 @@ def test_privileged_access_requires_an_approval_that_lasts_one_hour_for_one_agen
     ],
 )
 def test_privileged_access_request_hashes_match_the_known_test_vectors(
-    story, deed, resource, digest
+    story, request_access, resource, digest
 ):
     """Never change these digests, because existing signatures cannot be migrated."""
-    deed(story)
+    request_access(story)
     [request] = story.world.list_change_requests()
     assert (request.operation, request.target.resource, request.change.new) == (
         "CREATE",
@@ -183,28 +187,28 @@ ESCALATING_PERMISSIONS = {
 }
 
 
-@each_deed
+@for_each_access_request
 @pytest.mark.parametrize("remembered", [True, False])
 @pytest.mark.parametrize(
     ("resource", "verb", "within"), ESCALATING_PERMISSIONS.values(), ids=ESCALATING_PERMISSIONS
 )
 def test_using_a_service_account_that_could_escalate_further_is_denied_even_after_approval(
-    story, deed, remembered, resource, verb, within
+    story, request_access, remembered, resource, verb, within
 ):
-    story.sign(get_change_request_name(deed(story)))
+    story.sign(get_change_request_name(request_access(story)))
     if not remembered:
-        story.main.rights.world = InMemoryCluster()
-        story.main.rights.world.objects = dict(story.world.objects)
+        story.main.rbac_watches.world = InMemoryCluster()
+        story.main.rbac_watches.world.objects = dict(story.world.objects)
     grant_permission(story, resource, verb, within=within)
-    answer = deed(story)
+    answer = request_access(story)
     assert answer.reason is Reason.FORBIDDEN
     assert "kubectl " in answer.message
 
 
-@each_deed
+@for_each_access_request
 @pytest.mark.parametrize("neighbour", ["an operator", "an agent"])
 def test_access_is_forbidden_if_another_account_in_the_namespace_could_escalate(
-    story, deed, neighbour
+    story, request_access, neighbour
 ):
     if neighbour == "an agent":
         story.add_agent(
@@ -212,7 +216,7 @@ def test_access_is_forbidden_if_another_account_in_the_namespace_could_escalate(
         )
     else:
         grant_permission(story, "namespaces", "delete", within="", account="operator")
-    assert deed(story).reason is Reason.FORBIDDEN
+    assert request_access(story).reason is Reason.FORBIDDEN
     assert story.world.list_change_requests() == []
 
 
@@ -245,27 +249,29 @@ def test_exec_into_a_kube_system_pod_with_a_secret_is_forbidden(story, spec):
     assert request_exec(story, namespace="kube-system").reason is Reason.FORBIDDEN
 
 
-@each_deed
-def test_using_an_unregistered_service_account_in_an_agent_namespace_is_denied(story, deed):
+@for_each_access_request
+def test_using_an_unregistered_service_account_in_an_agent_namespace_is_denied(
+    story, request_access
+):
     story.main.state.freeze()
     story.add_namespace("agents", labels={LABEL_ACCOUNTS: ALL_AGENTS})
     assert (
         "register you"
-        in deed(story, build_user_info("system:serviceaccount:agents:stranger")).message
+        in request_access(story, build_user_info("system:serviceaccount:agents:stranger")).message
     )
-    assert deed(story, build_user_info("erin@example.com")).allowed
+    assert request_access(story, build_user_info("erin@example.com")).allowed
 
 
-@each_deed
-def test_access_is_denied_when_rbac_cannot_be_read(story, deed):
-    story.main.rights.fault = "forbidden"
-    assert deed(story).reason is Reason.UNABLE
+@for_each_access_request
+def test_access_is_denied_when_rbac_cannot_be_read(story, request_access):
+    story.main.rbac_watches.fault = "forbidden"
+    assert request_access(story).reason is Reason.UNABLE
 
 
-@each_deed
-def test_privileged_access_is_allowed_and_logged_in_audit_mode(story, deed):
+@for_each_access_request
+def test_privileged_access_is_allowed_and_logged_in_audit_mode(story, request_access):
     story.update_spec("protectedenvironments", "default", mode="Audit")
-    assert deed(story).reason is Reason.AUDIT
+    assert request_access(story).reason is Reason.AUDIT
 
 
 def test_webhook_denies_a_request_that_reaches_it_but_matches_no_agent_rule(story):

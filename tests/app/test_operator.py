@@ -52,7 +52,7 @@ class OperatorProcessHarness:
     """Runs the entry point with components that do nothing."""
 
     def __init__(self):
-        self.lease, self.upkeep = FakeLeaderElector(), IdleComponent()
+        self.lease, self.reconcile_loop = FakeLeaderElector(), IdleComponent()
         self.told = list[str]()
         self.parts = cast(
             "OperatorComponents",
@@ -64,7 +64,7 @@ class OperatorProcessHarness:
                 watches=IdleComponent(),
                 events=IdleComponent(),
                 owners=[IdleComponent()],
-                loops=(self.upkeep,),
+                loops=(self.reconcile_loop,),
                 extensions=(OperatorExtension(task=IdleComponent().run),),
                 outage=IdleComponent(),
                 uninstall_handler=IdleComponent(),
@@ -85,14 +85,14 @@ class TestLeaderElection:
     async def test_operator_does_not_reconcile_until_it_holds_the_lease(self, process):
         running = process.start_task()
         await asyncio.sleep(0.05)
-        assert not process.upkeep.running.is_set()
+        assert not process.reconcile_loop.running.is_set()
         process.stop.set()
         assert await running == 0
 
     async def test_shutdown_signal_stops_reconciling_and_exits_with_zero(self, process):
         process.lease.free.set()
         running = process.start_task()
-        await process.upkeep.running.wait()
+        await process.reconcile_loop.running.wait()
         process.stop.set()
         assert await asyncio.wait_for(running, 60) == 0
         assert process.told == ["let go"]
@@ -100,7 +100,7 @@ class TestLeaderElection:
     async def test_operator_exits_with_an_error_when_it_loses_the_lease(self, process, caplog):
         process.lease.free.set()
         running = process.start_task()
-        await process.upkeep.running.wait()
+        await process.reconcile_loop.running.wait()
         process.lease.lost.set()
         assert await asyncio.wait_for(running, 60) == 1
         assert process.told == ["let go"]
@@ -116,7 +116,7 @@ class TestHealth:
                 standing_by = await client.get("/readyz")
                 process.lease.is_leader = True
                 not_yet = await client.get("/readyz")
-                process.upkeep.done_once = True
+                process.reconcile_loop.done_once = True
                 leading = await client.get("/readyz")
                 alive, metrics = await client.get("/livez"), await client.get("/metrics")
         finally:

@@ -297,7 +297,7 @@ class Api:
         waiting.until(lambda: not self.exists(url), f"{url} was to go", timeout=timeout)
 
     @contextmanager
-    def kept(self, collection: str, body: Json) -> Iterator[str]:
+    def temporary(self, collection: str, body: Json) -> Iterator[str]:
         """Creates an object for the duration of the `with` block, and yields its path."""
         url = f"{collection}/{body['metadata']['name']}"
         self.create(collection, body)

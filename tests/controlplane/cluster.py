@@ -386,7 +386,7 @@ class Cluster(RunningCluster):
             return "it has no pod"
         return ""
 
-    def guards(self) -> set[str]:
+    def list_admission_objects(self) -> set[str]:
         """Returns our objects in admissionregistration.k8s.io, as `collection/name`.
 
         Before Kubernetes 1.36, some of these collections are not served.

@@ -254,12 +254,12 @@ class Accident:
         spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]}
         policy = manifest("ValidatingAdmissionPolicy", name, spec)
         policy_url = self.cleanup.enter_context(
-            self.api.kept(path("validatingadmissionpolicies"), policy)
+            self.api.temporary(path("validatingadmissionpolicies"), policy)
         )
         bound = {"policyName": name, "validationActions": ["Deny"]}
         binding = manifest("ValidatingAdmissionPolicyBinding", name, bound)
         self.cleanup.enter_context(
-            self.api.kept(path("validatingadmissionpolicybindings"), binding)
+            self.api.temporary(path("validatingadmissionpolicybindings"), binding)
         )
 
         def probe():

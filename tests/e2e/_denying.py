@@ -43,8 +43,8 @@ def _enforce(cluster, rule, validation):
     bound = {"policyName": name, "validationActions": ["Deny"]}
     binding = manifest("ValidatingAdmissionPolicyBinding", name, bound)
     with (
-        cluster.api.kept(path("validatingadmissionpolicies"), policy),
-        cluster.api.kept(path("validatingadmissionpolicybindings"), binding),
+        cluster.api.temporary(path("validatingadmissionpolicies"), policy),
+        cluster.api.temporary(path("validatingadmissionpolicybindings"), binding),
     ):
         wait_for_admission_reload(cluster.api)
         yield

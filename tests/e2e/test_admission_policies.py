@@ -25,7 +25,9 @@ def extract_managed_fields(obj):
 
 def read_admission_objects(cluster):
     # This configuration changes with the deletions of earlier tests.
-    guards = cluster.guards() - {"validatingwebhookconfigurations/countersign-history"}
+    guards = cluster.list_admission_objects() - {
+        "validatingwebhookconfigurations/countersign-history"
+    }
     return {
         url: extract_managed_fields(cluster.api.get(url))
         for url in sorted(path(*each.split("/")) for each in guards)

@@ -53,10 +53,10 @@ def test_approved_pod_is_allowed_despite_fields_injected_by_mutation(cluster, ho
         "", "pods", home, f'[JSONPatch{{op: "add", path: "/spec/volumes/-", value: {volume}}}]'
     )
     with (
-        cluster.api.kept(
+        cluster.api.temporary(
             path("mutatingadmissionpolicies"), {"metadata": {"name": home}, "spec": injects}
         ),
-        cluster.api.kept(
+        cluster.api.temporary(
             path("mutatingadmissionpolicybindings"),
             {"metadata": {"name": home}, "spec": {"policyName": home}},
         ),
@@ -149,7 +149,7 @@ def test_admission_policies_enforce_agent_rules_while_older_webhook_pods_exist(c
 
     older = deployment("countersign-webhook")
     older["spec"]["replicas"] = 0
-    with cluster.api.kept(path("deployments", namespace=NAMESPACE), older):
+    with cluster.api.temporary(path("deployments", namespace=NAMESPACE), older):
         waiting.until(
             lambda: not webhook_enforces_agent_rules(),
             "the API server was to stop asking",

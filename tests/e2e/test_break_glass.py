@@ -56,7 +56,7 @@ def get_break_glass_condition(cluster):
 
 def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
     team = unique_name("people")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
     ):
         name = cluster.namespace("stuck", {TEAM: team})

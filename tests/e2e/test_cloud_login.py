@@ -160,12 +160,12 @@ def test_getting_a_cloud_account_token_without_the_cloud_command_is_denied(clust
         path("serviceaccounts", "deployer", namespace=home),
         {"metadata": {"annotations": {"note": user}}},
     )
-    for deed in (
+    for send_write in (
         lambda: cluster.patch(user, account, notes),
         lambda: cluster.send(user, "POST", workloads, deployment(user, "deployer")),
     ):
-        cluster.approve(deed().held())
-        deed().passed()
+        cluster.approve(send_write().held())
+        send_write().passed()
     waiting.until(
         lambda: any(
             each["metadata"]["name"].startswith(f"{user}-") for each in cluster.api.list(pods)

@@ -58,10 +58,10 @@ def test_doctor_proves_protection_beside_a_policy_that_lets_nobody_delete_namesp
         return not cluster.delete_namespace("admin", namespace, dry_run=True).ok
 
     with (
-        cluster.api.kept(
+        cluster.api.temporary(
             path("validatingadmissionpolicies"), {"metadata": {"name": name}, "spec": policy}
         ),
-        cluster.api.kept(
+        cluster.api.temporary(
             path("validatingadmissionpolicybindings"), {"metadata": {"name": name}, "spec": binding}
         ),
     ):

@@ -46,7 +46,7 @@ def deployer(cluster):
 def people_team(cluster, dave):
     """A team whose namespaces have `protectFrom: People`. The test suite's admin is exempt."""
     team = unique_name("people")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
     ):
         probe = cluster.namespace("probe", {TEAM: team})
@@ -60,7 +60,7 @@ def people_team(cluster, dave):
 def everyone_team(cluster, deployer):
     """A team whose namespaces have `protectFrom: Everyone`. The test suite's admin is exempt."""
     team = unique_name("everyone")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         path("protectedenvironments"), environment(team, team, "Everyone", **{"except": [ADMIN]})
     ):
         probe = cluster.namespace("probe", {TEAM: team})

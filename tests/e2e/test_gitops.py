@@ -337,7 +337,7 @@ def check_crds_are_left_to_the_operator(site, tmp_path):
     respecting = [apply_ignore_differences(newer, each) for each in manifests]
     assert argo.sync(respecting) == ""
     assert argo.drift(respecting) == ""
-    assert site.cluster.guards()
+    assert site.cluster.list_admission_objects()
 
 
 def apply_ignore_differences(site, manifest):

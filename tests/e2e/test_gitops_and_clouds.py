@@ -20,7 +20,7 @@ def test_gitops_change_that_weakens_protection_warns_on_dry_run_then_opens_a_cha
     strict, weaker = (
         environment(name, name, level, **{"except": [ADMIN]}) for level in ("Everyone", "People")
     )
-    with cluster.api.kept(ENVIRONMENTS, strict):
+    with cluster.api.temporary(ENVIRONMENTS, strict):
         tried = cluster.kubectl(
             tool, "apply", "--dry-run=server", "-f", "-", stdin=json.dumps(weaker)
         )
@@ -40,7 +40,9 @@ def test_gitops_change_that_weakens_protection_warns_on_dry_run_then_opens_a_cha
 
 def test_cloud_controller_skips_the_webhook_even_when_humans_require_approval(cluster):
     name = unique_name("cloud")
-    with cluster.api.kept(ENVIRONMENTS, environment(name, name, "People", **{"except": [ADMIN]})):
+    with cluster.api.temporary(
+        ENVIRONMENTS, environment(name, name, "People", **{"except": [ADMIN]})
+    ):
         namespace = cluster.namespace("cloud", {TEAM: name})
         waiting.until_denied(
             lambda: cluster.delete_namespace("alice", namespace, dry_run=True),
@@ -76,7 +78,7 @@ def test_cloud_controller_skips_the_webhook_even_when_humans_require_approval(cl
 def test_agent_needs_approval_to_delete_a_node_or_a_storage_class(cluster, collection, body):
     name = unique_name("shared")
     url = f"{collection}/{name}"
-    with cluster.api.kept(collection, {"metadata": {"name": name}, **body}):
+    with cluster.api.temporary(collection, {"metadata": {"name": name}, **body}):
         owner = {"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "gone"}
         owned = cluster.patch("kiro", url, {"metadata": {"ownerReferences": [owner]}})
         assert (owned.outcome, "ownerReferences" in owned.message) == ("Forbidden", True), owned

@@ -37,7 +37,7 @@ def test_field_unknown_to_the_cluster_fails_the_whole_change(cluster, monkeypatc
             )
 
     assert_change_fails()
-    with cluster.api.kept(ENVIRONMENTS, environment(name, name, "Agents")):
+    with cluster.api.temporary(ENVIRONMENTS, environment(name, name, "Agents")):
         assert_change_fails()
         assert "keepDeleted" not in cluster.api.get(f"{ENVIRONMENTS}/{name}")["spec"]
 

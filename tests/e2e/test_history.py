@@ -122,7 +122,7 @@ def test_undo_role_restores_everything_except_secrets(cluster, alice, tmp_path):
     ]
     run_successfully(alice, f"kubectl countersign discard --secret {name}/web --yes")
     assert list_recorded_changes(alice, name)[0][2] == "no: its old contents were discarded"
-    with cluster.api.kept(path("nodes"), manifest("Node", node)):
+    with cluster.api.temporary(path("nodes"), manifest("Node", node)):
         cluster.patch("kiro", path("nodes", node), {"spec": {"unschedulable": True}}).passed()
         waiting.until(
             lambda: "+  unschedulable: true" in dan.run(f"kubectl countersign changes {node}").text,
@@ -141,8 +141,8 @@ def group(cluster):
     rules = [{"apiGroups": [name], "resources": ["*"], "verbs": ["get", "list", "delete"]}]
     labels = {f"kube-countersign.dev/aggregate-to-{whom}": "true" for whom in ("webhook", "agent")}
     with (
-        cluster.api.kept(path("customresourcedefinitions"), kind),
-        cluster.api.kept(
+        cluster.api.temporary(path("customresourcedefinitions"), kind),
+        cluster.api.temporary(
             path("clusterroles"), manifest("ClusterRole", name, labels=labels, rules=rules)
         ),
         cluster.api.patch_temporarily(

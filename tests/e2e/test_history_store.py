@@ -55,11 +55,11 @@ def deny_secret_writes(cluster):
     }
     binding = {"policyName": name, "validationActions": ["Deny"]}
     with (
-        cluster.api.kept(
+        cluster.api.temporary(
             path("validatingadmissionpolicies"),
             manifest("ValidatingAdmissionPolicy", name, spec, api=POLICIES),
         ),
-        cluster.api.kept(
+        cluster.api.temporary(
             path("validatingadmissionpolicybindings"),
             manifest("ValidatingAdmissionPolicyBinding", name, binding, api=POLICIES),
         ),
@@ -125,8 +125,8 @@ def test_scaling_a_custom_resource_is_recorded_in_the_undo_history(cluster):
         )
 
     with (
-        cluster.api.kept(path("customresourcedefinitions"), kind),
-        cluster.api.kept(
+        cluster.api.temporary(path("customresourcedefinitions"), kind),
+        cluster.api.temporary(
             path("clusterroles"), manifest("ClusterRole", group, labels=labels, rules=rules)
         ),
     ):

@@ -69,9 +69,9 @@ def widgets(cluster):
         plural, plural, "Agents", resources=[{"group": GROUP, "resource": plural}]
     )
     with (
-        cluster.api.kept(path("customresourcedefinitions"), body),
-        cluster.api.kept(path("clusterroles"), role),
-        cluster.api.kept(path("protectedenvironments"), listing),
+        cluster.api.temporary(path("customresourcedefinitions"), body),
+        cluster.api.temporary(path("clusterroles"), role),
+        cluster.api.temporary(path("protectedenvironments"), listing),
     ):
         namespace = cluster.namespace("probe", {TEAM: plural})
         waiting.until(
@@ -144,7 +144,7 @@ def test_deleting_a_kind_listed_in_an_environment_requires_approval(cluster, wid
             _build_collection_url(widgets, place), _build_custom_object(widgets, "one")
         )
     one = f"{_build_collection_url(widgets, namespace)}/one"
-    with cluster.api.kept(path("clusterroles"), role):
+    with cluster.api.temporary(path("clusterroles"), role):
         waiting.until(
             lambda: cluster.delete("kiro", one).outcome == "Pending",
             "the role was to be aggregated",
@@ -184,8 +184,8 @@ def test_deleting_a_database_requires_approval_and_lists_its_pvcs(cluster):
         path("persistentvolumeclaims", namespace=home),
     )
     with (
-        cluster.api.kept(path("customresourcedefinitions"), build_crd("Cluster", group)),
-        cluster.api.kept(path("clusterroles"), role),
+        cluster.api.temporary(path("customresourcedefinitions"), build_crd("Cluster", group)),
+        cluster.api.temporary(path("clusterroles"), role),
     ):
         body = manifest("Cluster", "pg", api=f"{group}/v1")
         waiting.until(lambda: cluster.api.request("POST", databases, body).ok, "a new kind")

@@ -209,7 +209,7 @@ def test_known_controller_kind_may_own_the_namespaces_it_creates(cluster):
     names the chart value to set.
     """
     definition_of_tenants = build_crd("Tenant", "capsule.clastix.io", scope="Cluster")
-    with cluster.api.kept(path("customresourcedefinitions"), definition_of_tenants):
+    with cluster.api.temporary(path("customresourcedefinitions"), definition_of_tenants):
         tenants = "/apis/capsule.clastix.io/v1/tenants"
         waiting.until(lambda: cluster.api.request("GET", tenants).ok, "tenants were to be served")
         made = cluster.api.create(tenants, manifest("Tenant", "oil", api="capsule.clastix.io/v1"))

@@ -122,7 +122,7 @@ def routes(cluster, shop):
     collection = f"/apis/{GROUP}/v1/namespaces/{shop}/httproutes"
     definition = build_crd("HTTPRoute", GROUP)
     definition["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved, a test"}
-    with cluster.api.kept(path("customresourcedefinitions"), definition):
+    with cluster.api.temporary(path("customresourcedefinitions"), definition):
         waiting.until(
             lambda: cluster.send("kiro", "POST", collection, build_route(), dry_run=True).ok,
             "routes were to be served",

@@ -49,7 +49,9 @@ def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_unins
             _life.run_documented_commands(
                 own, "alice", "docs/operations/break-glass.md", section="Turn Countersign off"
             )
-            waiting.until(lambda: not own.guards(), "the guards were to go", timeout=60)
+            waiting.until(
+                lambda: not own.list_admission_objects(), "the guards were to go", timeout=60
+            )
             waiting.until_allowed(
                 lambda: own.delete_namespace(held, stuck, dry_run=True), "the deletion"
             )

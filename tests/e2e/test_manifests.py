@@ -86,7 +86,11 @@ def check_only_a_human_can_uninstall(own):
     assert refused.returncode != 0
     assert "denied" in refused.stderr
     kubectl(own, "delete -f deploy/manifests/countersign.yaml --wait=false")
-    waiting.until(lambda: not own.guards(), "all guards were to go with their owner", timeout=30)
+    waiting.until(
+        lambda: not own.list_admission_objects(),
+        "all guards were to go with their owner",
+        timeout=30,
+    )
     waiting.until(
         lambda: not own.api.request("GET", path("namespaces", NAMESPACE)).ok,
         "the namespace was to go",

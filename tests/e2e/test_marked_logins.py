@@ -33,7 +33,7 @@ def agent(cluster, tmp_path_factory):
 )
 def test_run_warns_if_the_credentials_allow_impersonation(cluster, agent, tmp_path, right, warned):
     name = unique_name("frank")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         path("clusterroles"), {"metadata": {"name": name}, "rules": [{"apiGroups": [""], **right}]}
     ):
         frank = ShellUser.at(

@@ -131,10 +131,10 @@ def scene(cluster):
     roles = [people.AGENT_ROLE, "countersign-agent-secrets", name]
     with ExitStack() as stack:
         stack.enter_context(
-            cluster.api.kept(path("customresourcedefinitions"), build_crd("Thing", group))
+            cluster.api.temporary(path("customresourcedefinitions"), build_crd("Thing", group))
         )
         stack.enter_context(
-            cluster.api.kept(path("clusterroles"), manifest("ClusterRole", name, rules=rules))
+            cluster.api.temporary(path("clusterroles"), manifest("ClusterRole", name, rules=rules))
         )
         for role in roles[1:]:
             binding = manifest(
@@ -143,7 +143,7 @@ def scene(cluster):
                 roleRef={"kind": "ClusterRole", "name": role},
                 subjects=[{"kind": "ServiceAccount", "namespace": "agents", "name": name}],
             )
-            stack.enter_context(cluster.api.kept(path("clusterrolebindings"), binding))
+            stack.enter_context(cluster.api.temporary(path("clusterrolebindings"), binding))
         agent = cluster.new_agent(name)
         stack.callback(cluster.remove, path("agentidentities", name))
         history = path("validatingwebhookconfigurations", "countersign-history")

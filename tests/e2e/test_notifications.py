@@ -112,8 +112,10 @@ def shop(cluster, messages):
     )
     spec = {"except": [ADMIN, pipeline], "recordDeletions": "Always", "retainVolumes": "Always"}
     with (
-        cluster.api.kept(path("clusterrolebindings"), binding),
-        cluster.api.kept(path("protectedenvironments"), environment(name, name, "People", **spec)),
+        cluster.api.temporary(path("clusterrolebindings"), binding),
+        cluster.api.temporary(
+            path("protectedenvironments"), environment(name, name, "People", **spec)
+        ),
     ):
         cluster.namespace(name=name, labels={TEAM: name})
         secret = manifest("Secret", "db", data=_versions.OLD)

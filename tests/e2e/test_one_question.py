@@ -125,8 +125,8 @@ def test_pending_request_also_blocks_the_agent_from_draining_nodes_that_run_the_
         )
 
     with (
-        cluster.api.kept(path("nodes"), manifest("Node", busy)),
-        cluster.api.kept(path("nodes"), manifest("Node", idle)),
+        cluster.api.temporary(path("nodes"), manifest("Node", busy)),
+        cluster.api.temporary(path("nodes"), manifest("Node", idle)),
     ):
         waiting.until_allowed(
             lambda: cluster.send("admin", "POST", path("pods", namespace=namespace), running),

@@ -52,7 +52,7 @@ def block_operator_writes(cluster):
             ("ValidatingAdmissionPolicyBinding", BINDINGS, bound),
             ("ValidatingAdmissionPolicy", path("validatingadmissionpolicies"), spec),
         ):
-            both.enter_context(cluster.api.kept(url, manifest(kind, name, body)))
+            both.enter_context(cluster.api.temporary(url, manifest(kind, name, body)))
         waiting.until(
             lambda: (
                 name
@@ -64,7 +64,7 @@ def block_operator_writes(cluster):
 
 
 def list_fallback_policies(cluster):
-    return {name for name in cluster.guards() if "countersign-stand-in-" in name}
+    return {name for name in cluster.list_admission_objects() if "countersign-stand-in-" in name}
 
 
 def wait_until_repaired(cluster):
@@ -147,10 +147,10 @@ def test_fallback_policies_are_created_if_a_mutating_policy_keeps_breaking_the_w
         "admissionregistration.k8s.io", "validatingwebhookconfigurations", "countersign", never
     )
     with (
-        cluster.api.kept(
+        cluster.api.temporary(
             path("mutatingadmissionpolicies"), {"metadata": {"name": precious}, "spec": spec}
         ),
-        cluster.api.kept(
+        cluster.api.temporary(
             path("mutatingadmissionpolicybindings"),
             {"metadata": {"name": precious}, "spec": {"policyName": precious}},
         ),

@@ -415,7 +415,9 @@ def test_switching_to_the_standard_profile_removes_hardened_policies(hardened):
     hardened.reset_values()
 
     def list_hardened_policies():
-        return {each for each in hardened.guards() if "/countersign-hardened-" in each}
+        return {
+            each for each in hardened.list_admission_objects() if "/countersign-hardened-" in each
+        }
 
     waiting.until(
         lambda: not list_hardened_policies(),

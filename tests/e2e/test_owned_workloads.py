@@ -26,7 +26,7 @@ def create_shop(cluster):
             api.create(path("deployments", namespace=home), body)
         return f"{shops}/{name}", path("deployments", name, namespace=home)
 
-    with cluster.api.kept(path("customresourcedefinitions"), build_crd("Shop", group)):
+    with cluster.api.temporary(path("customresourcedefinitions"), build_crd("Shop", group)):
         waiting.until(lambda: cluster.api.request("GET", shops).ok, "the kind was to be served")
         yield create
 

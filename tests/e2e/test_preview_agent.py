@@ -96,8 +96,8 @@ def bind(cluster, subject, rules):
     reference = {"kind": "ClusterRole", "name": name}
     binding = manifest("ClusterRoleBinding", name, roleRef=reference, subjects=[subject])
     with (
-        cluster.api.kept(path("clusterroles"), role),
-        cluster.api.kept(path("clusterrolebindings"), binding),
+        cluster.api.temporary(path("clusterroles"), role),
+        cluster.api.temporary(path("clusterrolebindings"), binding),
     ):
         yield
 

@@ -266,7 +266,9 @@ def test_older_plugins_approve_command_hides_the_raw_error_when_retaining_data_f
     request = own.delete_namespace("kiro", own.namespace()).held()
     own.wait_for_status(request, lambda status: "review" in status, "its review")
     record = manifest("ConfigMap", "probe")
-    with own.api.kept(quotas, manifest("ResourceQuota", "full", {"hard": {"configmaps": "0"}})):
+    with own.api.temporary(
+        quotas, manifest("ResourceQuota", "full", {"hard": {"configmaps": "0"}})
+    ):
         waiting.until(
             lambda: (
                 "quota"

@@ -32,14 +32,17 @@ def fallback_policies(cluster):
             waiting.until(
                 lambda: (
                     "validatingadmissionpolicybindings/countersign-stand-in-approvals"
-                    in cluster.guards()
+                    in cluster.list_admission_objects()
                 ),
                 "the last fallback policy was to be stored",
             )
             wait_for_admission_reload(cluster.api)
             yield
     finally:
-        waiting.until(lambda: "stand-in" not in str(cluster.guards()), "the fallback was to end")
+        waiting.until(
+            lambda: "stand-in" not in str(cluster.list_admission_objects()),
+            "the fallback was to end",
+        )
         wait_for_admission_reload(cluster.api)
         cluster.remove(path("agentidentities", name))
 

@@ -67,10 +67,10 @@ def test_operator_can_add_and_remove_policies_under_the_static_manifest(cluster)
 def test_uninstall_and_reinstall_work_under_the_static_manifest(cluster):
     try:
         _life.uninstall(cluster)
-        assert not cluster.guards()
+        assert not cluster.list_admission_objects()
     finally:
         _life.install(cluster)
-    assert cluster.guards()
+    assert cluster.list_admission_objects()
 
 
 def test_removing_the_static_manifest_lets_humans_edit_policies(cluster):

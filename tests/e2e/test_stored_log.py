@@ -90,10 +90,10 @@ def test_blocked_log_denies_nothing_shows_in_doctor_and_catches_up(cluster, audi
         return cluster.condition(DEFAULT, "DecisionLogStored")["status"] == "False"
 
     with (
-        cluster.api.kept(
+        cluster.api.temporary(
             path("validatingadmissionpolicies"), manifest("ValidatingAdmissionPolicy", name, policy)
         ),
-        cluster.api.kept(
+        cluster.api.temporary(
             path("validatingadmissionpolicybindings"),
             manifest("ValidatingAdmissionPolicyBinding", name, binding),
         ),

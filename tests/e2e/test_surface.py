@@ -135,7 +135,7 @@ def before_the_outage(cluster):
     work, and one with `protectFrom: People`.
     """
     team = unique_name("people")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         path("protectedenvironments"), environment(team, team, "People", **{"except": [ADMIN]})
     ):
         names = {

@@ -88,7 +88,10 @@ def test_on_call_user_suspends_an_agent_and_an_admin_resumes_it(cluster, agent, 
     cluster.delete_namespace(agent, approved, dry_run=True).passed()
     assert "was suspended" not in run_plugin(admin, f"show {pending}")
     assert f"nothing to resume: {agent}" in run_plugin(admin, f"resume {agent}")
-    assert "validatingadmissionpolicybindings/countersign-suspended" not in cluster.guards()
+    assert (
+        "validatingadmissionpolicybindings/countersign-suspended"
+        not in cluster.list_admission_objects()
+    )
 
 
 def test_gitops_sync_does_not_resume_a_suspended_agent(cluster, agent):

@@ -18,7 +18,7 @@ def trial(cluster):
     humans' deletions to the webhook.
     """
     team = unique_name("trial")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         ENVIRONMENTS, environment(team, team, "Everyone", mode="Audit", **{"except": [ADMIN]})
     ) as url:
         probe = cluster.namespace("probe", {TEAM: team})

@@ -163,11 +163,11 @@ def environment(cluster):
         build_crd("HelmRelease", FLUX_GROUP, versions=("v2",)),
     )
     with ExitStack() as stack:
-        stack.enter_context(api.kept(path("clusterroles"), reader))
-        stack.enter_context(api.kept("/apis/storage.k8s.io/v1/storageclasses", storage))
+        stack.enter_context(api.temporary(path("clusterroles"), reader))
+        stack.enter_context(api.temporary("/apis/storage.k8s.io/v1/storageclasses", storage))
         for definition in definitions:
             if not api.exists(path("customresourcedefinitions", definition["metadata"]["name"])):
-                stack.enter_context(api.kept(path("customresourcedefinitions"), definition))
+                stack.enter_context(api.temporary(path("customresourcedefinitions"), definition))
         stack.enter_context(recording_by_default(cluster))
         name = stack.enter_context(cluster.protected("recorded", required=1))
         always = {"recordDeletions": "Always", "retainVolumes": "Always"}

@@ -106,7 +106,7 @@ def operator(recording, tmp_path):
     rule = {"apiGroups": [operator.group], "resources": ["ledgers"], "verbs": ["list"]}
     labels = {f"{OURS}/aggregate-to-webhook": "true"}
     reader = manifest("ClusterRole", unique_name("reader"), labels=labels, rules=[rule])
-    with api.kept(path("clusterroles"), reader):
+    with api.temporary(path("clusterroles"), reader):
         aggregate = path("clusterroles", "countersign-webhook-listed")
         waiting.until(lambda: rule in api.get(aggregate)["rules"], "the role was to be aggregated")
         yield operator

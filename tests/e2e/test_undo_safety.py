@@ -34,7 +34,7 @@ def test_undo_never_overwrites_a_rotated_secret_without_saving_a_copy(cluster, a
     )
     reader = unique_name("reader")
     rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "update"]}]
-    with cluster.api.kept(path("clusterroles"), manifest("ClusterRole", reader, rules=rules)):
+    with cluster.api.temporary(path("clusterroles"), manifest("ClusterRole", reader, rules=rules)):
         unable = ShellUser.at(cluster.paths, cluster.new_human(reader, role=reader), tmp_path / "r")
         assert "--accept-loss" in run_plugin(unable, f"undo -n {name} --yes", 1)
     assert read_secret_value() == "fresh"
@@ -111,7 +111,7 @@ def test_undo_spares_the_owner_of_a_pvc_also_if_the_user_cannot_follow_the_owner
         tmp_path / "d",
     )
     crd = build_crd("Ledger", f"{name}.example.com")
-    with cluster.api.kept(path("customresourcedefinitions"), crd):
+    with cluster.api.temporary(path("customresourcedefinitions"), crd):
         waiting.until(lambda: cluster.api.request("GET", ledgers).ok, "Ledger was to be served")
         metadata = {"name": "books", "ownerReferences": refer_to(owner)}
         ledger = {"apiVersion": f"{name}.example.com/v1", "kind": "Ledger", "metadata": metadata}

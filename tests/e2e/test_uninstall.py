@@ -201,7 +201,7 @@ def uninstall_under_protect_from_people(own):
     )
     _life.stop_processes(own)
     first = _life.run_helm_on_release(own, "dana", "uninstall", "--debug")
-    waiting.until(lambda: not own.guards(), "the guards were to go", timeout=30)
+    waiting.until(lambda: not own.list_admission_objects(), "the guards were to go", timeout=30)
     # This applies unless the garbage collector was faster than Helm, which deletes `default` last.
     if first.returncode != 0:
         assert re.search(r'failed calling webhook \\?"own\.kube-countersign\.dev', first.stderr), (
@@ -335,7 +335,7 @@ def test_uninstall_leaves_only_countersigns_stored_records_and_the_agent_roles(
             # No kubelet has stopped the processes yet. They must not recreate the deleted objects.
             time.sleep(3)
         assert not list_leftovers(own, before)
-        assert own.guards() == set()
+        assert own.list_admission_objects() == set()
         assert before.objects <= Inventory.of(own.api).objects, "what was there before is there"
     finally:
         _life.stop_processes(own)
@@ -473,7 +473,7 @@ def test_nobody_is_denied_after_uninstall_and_reinstall_restores_protection(clus
         assert not [key for key in made["metadata"]["labels"] if key.startswith(OURS)]
         for name in ("countersign", "anything"):
             body = manifest("ValidatingWebhookConfiguration", name, webhooks=[])
-            with rogue.kept(path("validatingwebhookconfigurations"), body):
+            with rogue.temporary(path("validatingwebhookconfigurations"), body):
                 pass
         assert list_names(cluster, "changerequests")
         for records in (
@@ -483,7 +483,7 @@ def test_nobody_is_denied_after_uninstall_and_reinstall_restores_protection(clus
             cluster.delete("admin", records, dry_run=True).passed()
     finally:
         _life.install(cluster)
-    assert cluster.guards()
+    assert cluster.list_admission_objects()
     assert_protection_active(cluster)
 
 

@@ -21,7 +21,7 @@ def team(cluster):
     body = environment(
         name, name, "People", **{"except": [ADMIN]}, approvals={"required": 2, "useWithin": "30m"}
     )
-    with cluster.api.kept(ENVIRONMENTS, body):
+    with cluster.api.temporary(ENVIRONMENTS, body):
         probe = cluster.namespace("probe", {TEAM: name})
         for user in ("kiro", "alice"):
             waiting.until_denied(

@@ -60,7 +60,7 @@ def test_first_approval_ends_initial_reviewer_setup_once_every_environment_has_r
     name = cluster.namespace("first")
     request = cluster.delete_namespace("kiro", name).held()
     lonely = unique_name("lonely")
-    with cluster.api.kept(
+    with cluster.api.temporary(
         ENVIRONMENTS,
         environment(lonely, lonely, "Agents", approvals={"required": 1, "teams": [lonely]}),
     ):

@@ -104,9 +104,9 @@ class Oracle:
         if request.resource in _SETTINGS:
             if who.is_agent:
                 return set()
-            held, excepted, free = self._holding_setting(request, who, now)
+            held, excepted, free = self._find_requiring_approval_of_config(request, who, now)
         else:
-            held, excepted, free = *self._holding(request, who), False
+            held, excepted, free = *self._find_requiring_approval(request, who), False
         if free:
             return {"not held"}
         if not held:
@@ -117,7 +117,7 @@ class Oracle:
             and any(mode(environment) == "Enforce" for environment in held)
         ):
             return set()
-        if not who.is_agent and not who.is_machine and self._glass_is_broken(now):
+        if not who.is_agent and not who.is_machine and self._is_break_glass_active(now):
             return {"glass"}
         remaining = [
             environment for environment in held if not self._is_own_work(environment, request, now)
@@ -128,7 +128,7 @@ class Oracle:
         found = {"approved"} if self._is_signed(build_act(request), who, enforced, now) else set()
         if self._is_signed(build_act(request), who, enforced, now, by_touch=True):
             found.add("confirmed")
-        if (home := self._act_of_home(request)) is not None and (
+        if (home := self._build_namespace_deletion(request)) is not None and (
             self._is_signed(home, who, enforced, now)
             or self._is_signed(home, who, enforced, now, by_touch=True)
         ):
@@ -155,7 +155,7 @@ class Oracle:
             and incident != default["spec"].get("lockdownLifted")
         )
 
-    def _glass_is_broken(self, now: datetime) -> bool:
+    def _is_break_glass_active(self, now: datetime) -> bool:
         default = self.world.get("protectedenvironments", "default")
         announced = default["spec"].get("glass") if default is not None else None
         return announced is not None and parse_timestamp(
@@ -164,7 +164,9 @@ class Oracle:
 
     # ── which environments require approval ──
 
-    def _holding(self, request: Request, who: OracleRequester) -> tuple[list[Json], list[Json]]:
+    def _find_requiring_approval(
+        self, request: Request, who: OracleRequester
+    ) -> tuple[list[Json], list[Json]]:
         barring = [
             environment
             for environment in self._matching(request, who)
@@ -188,11 +190,13 @@ class Oracle:
             case "namespaces":
                 return [each for each in environments if covers(each, request.name, labels(old))]
             case "persistentvolumeclaims":
-                return self._at_home(environments, request.namespace)
+                return self._filter_covering(environments, request.namespace)
             case "persistentvolumes":
                 home = old.get("spec", {}).get("claimRef", {}).get("namespace", "")
                 held = (
-                    self._at_home(environments, home) if self.world.get("namespaces", home) else []
+                    self._filter_covering(environments, home)
+                    if self.world.get("namespaces", home)
+                    else []
                 )
                 return held + [each for each in default if each not in held]
             case "customresourcedefinitions":
@@ -204,16 +208,20 @@ class Oracle:
                     for each in environments
                     if each["spec"].get("protect") != "Data" and not who.is_machine
                 ]
-                return self._at_home(whole, request.namespace)
+                return self._filter_covering(whole, request.namespace)
             case plural:
                 listing = [
                     each
                     for each in environments
                     if f"{plural}.{request.group}" in get_listed_kinds(each)
                 ]
-                return self._at_home(listing, request.namespace) if request.namespace else listing
+                return (
+                    self._filter_covering(listing, request.namespace)
+                    if request.namespace
+                    else listing
+                )
 
-    def _at_home(self, environments: list[Json], namespace: str) -> list[Json]:
+    def _filter_covering(self, environments: list[Json], namespace: str) -> list[Json]:
         home = self.world.get("namespaces", namespace)
         return [
             each
@@ -221,7 +229,7 @@ class Oracle:
             if home is not None and covers(each, namespace, labels(home))
         ]
 
-    def _holding_setting(
+    def _find_requiring_approval_of_config(
         self, request: Request, who: OracleRequester, now: datetime
     ) -> tuple[list[Json], list[Json], bool]:
         """Returns the environments that require approval, those that exempt the requester, and
@@ -352,7 +360,7 @@ class Oracle:
         old, only_data = to_plain_dict(request.old_object), spec.get("protect") == "Data"
         if now - parse_timestamp(old["metadata"]["creationTimestamp"]) > parse_time_span(
             spec["ownWork"]
-        ) or self._took_the_place_of_what_was_signed_for(request):
+        ) or self._replaces_approved_target(request):
             return False
         if request.resource != "namespaces":
             return (
@@ -368,7 +376,7 @@ class Oracle:
         never_own = ["applications", "applicationsets", "helmreleases", "kustomizations"] + [
             kind["resource"]
             for each in self.world.list_objects("protectedenvironments")
-            if each["spec"].get("mode") != "Audit" and self._at_home([each], request.name)
+            if each["spec"].get("mode") != "Audit" and self._filter_covering([each], request.name)
             for kind in each["spec"].get("resources", ())
         ]
         if any(self.world.list_objects(plural, namespace=request.name) for plural in never_own):
@@ -385,7 +393,7 @@ class Oracle:
             for each in documents
         )
 
-    def _took_the_place_of_what_was_signed_for(self, request: Request) -> bool:
+    def _replaces_approved_target(self, request: Request) -> bool:
         created = to_plain_dict(request.old_object)["metadata"]["creationTimestamp"]
         home = request.name if request.resource == "namespaces" else request.namespace
         there = {(request.resource, request.name): request.target_uid}
@@ -411,7 +419,7 @@ class Oracle:
 
     # ── approvals ──
 
-    def _act_of_home(self, request: Request) -> Act | None:
+    def _build_namespace_deletion(self, request: Request) -> Act | None:
         home = (
             self.world.get("namespaces", request.namespace)
             if request.namespace and request.resource != "namespaces"
@@ -456,7 +464,7 @@ class Oracle:
                 each["metadata"]["name"],
             ),
         )
-        if self._more_is_lost(act, request):
+        if self._have_losses_grown(act, request):
             return False
         by_name = {each["metadata"]["name"]: each for each in held}
         for name in request["spec"]["environments"]:
@@ -487,7 +495,9 @@ class Oracle:
                 continue
             keys.add(made.public_key)
             votes[person] = vote
-        return self._is_quorum(request, judging, votes, self._more_needed(request, who), now)
+        return self._is_quorum(
+            request, judging, votes, self._count_extra_approvals(request, who), now
+        )
 
     def _rejects(self, approval: Json, request: Json, judging: list[Json], now: datetime) -> bool:
         spec = approval["spec"]
@@ -610,7 +620,7 @@ class Oracle:
     ) -> bool:
         person = self.world.get("reviewers", approval["spec"]["reviewer"])
         known = self.opened[request["metadata"]["uid"]]
-        if person is None or not self._is_over(made, approval["spec"], known.statement):
+        if person is None or not self._covers_statement(made, approval["spec"], known.statement):
             return False
         if parse_timestamp(approval["metadata"]["creationTimestamp"]) > parse_timestamp(
             request["spec"]["expiresAt"]
@@ -635,7 +645,7 @@ class Oracle:
             for name in person["spec"]["usernames"]
         )
 
-    def _is_over(self, made: KnownSignature, spec: Json, statement: str) -> bool:
+    def _covers_statement(self, made: KnownSignature, spec: Json, statement: str) -> bool:
         """Whether the signature covers the statement alone, or the list in the Approval that
         includes the statement.
         """
@@ -679,7 +689,7 @@ class Oracle:
         )
         return in_team and (hardware or not asked.get("hardwareKeysOnly", False))
 
-    def _more_needed(self, request: Json, who: OracleRequester) -> int:
+    def _count_extra_approvals(self, request: Json, who: OracleRequester) -> int:
         """A human who is not a registered Reviewer needs one more approval, like a shared agent."""
         registered = {
             name
@@ -702,7 +712,7 @@ class Oracle:
         )
         return 1 if nobody else 0
 
-    def _more_is_lost(self, act: Act, request: Json) -> bool:
+    def _have_losses_grown(self, act: Act, request: Json) -> bool:
         if act.operation != "DELETE" or act.kind != ("", "namespaces"):
             return False
         balancers = [

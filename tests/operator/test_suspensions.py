@@ -33,7 +33,7 @@ class SuspensionHarness:
             operator.clock,
             statuses=operator.statuses,
             log=operator.log,
-            event_recorder=operator.notices,
+            event_recorder=operator.event_recorder,
             metrics=operator.metrics,
             notify=self.notifications.__setitem__,
         )

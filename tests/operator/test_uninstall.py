@@ -38,16 +38,16 @@ async def test_uninstall_sets_the_enforcement_status_conditions_to_unknown(faili
         operator.api.failing["PATCH", build_api_path("agentidentities", "kiro/status")] = ApiError(
             403, "no rights any more"
         )
-    farewell = UninstallHandler(operator.statuses, operator.memory, namespace="countersign")
-    running = asyncio.create_task(farewell.run())
+    handler = UninstallHandler(operator.statuses, operator.memory, namespace="countersign")
+    running = asyncio.create_task(handler.run())
     for event, document in (
         ("MODIFIED", BINDING),
         ("DELETED", {"metadata": {"namespace": "shop", "name": "countersign-operator"}}),
     ):
-        farewell.handle_role_binding_event(event, document)
+        handler.handle_role_binding_event(event, document)
         await asyncio.sleep(0)
         assert not running.done()
-    farewell.handle_role_binding_event("DELETED", BINDING)
+    handler.handle_role_binding_event("DELETED", BINDING)
     await running
     assert get_in_force_statuses(story) == ({"Unknown", "True"} if failing else {"Unknown"})
 

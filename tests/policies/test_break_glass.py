@@ -24,7 +24,7 @@ def build_default_environment(glass=None, **spec):
     )
 
 
-def build_break_glass_request(user=ALICE, *, old, new, rights=VERB):
+def build_break_glass_request(user=ALICE, *, old, new, permissions=VERB):
     operation = "CREATE" if old is None else "UPDATE"
     return SimulatedRequest(
         user,
@@ -34,7 +34,7 @@ def build_break_glass_request(user=ALICE, *, old, new, rights=VERB):
         old=old,
         group=GROUP,
         name="default",
-        rights=rights,
+        permissions=permissions,
     )
 
 
@@ -63,7 +63,7 @@ ANNOUNCED = [
 def test_announcing_break_glass_requires_a_human_with_the_break_glass_verb(old, new):
     asked = build_break_glass_request(old=old, new=new)
     assert collect_denials(ALL, asked) == []
-    [said] = collect_denials(ALL, replace(asked, rights=EDITOR))
+    [said] = collect_denials(ALL, replace(asked, permissions=EDITOR))
     assert "Only a human with the verb break-glass" in said
     [said] = collect_denials(ALL, replace(asked, user=DEPLOYER))
     assert "Only a human with the verb break-glass" in said
@@ -91,6 +91,8 @@ def test_announcing_break_glass_requires_a_human_with_the_break_glass_verb(old, 
 def test_update_that_announces_no_break_glass_needs_no_special_verb(old, new):
     for user in (ALICE, DEPLOYER):
         assert (
-            collect_denials(ALL, build_break_glass_request(user, old=old, new=new, rights=EDITOR))
+            collect_denials(
+                ALL, build_break_glass_request(user, old=old, new=new, permissions=EDITOR)
+            )
             == []
         )

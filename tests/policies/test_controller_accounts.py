@@ -55,9 +55,9 @@ def test_agents_get_no_builtin_controller_token_even_in_audit_mode(mode):
         namespace="kube-system",
         name="namespace-controller",
     )
-    bears = {"kubernetes.io/service-account.name": "namespace-controller"}
+    annotations = {"kubernetes.io/service-account.name": "namespace-controller"}
     secret = {
-        **build_object(annotations=bears, labels=AGENT_LABELS),
+        **build_object(annotations=annotations, labels=AGENT_LABELS),
         "type": "kubernetes.io/service-account-token",
     }
     written = replace(token, resource="secrets", object=secret, name="x")

@@ -197,7 +197,7 @@ class TestShards:
     def test_each_admission_object_fits_in_etcd_at_maximum_scale(self, agents, letters):
         names = frozenset(f"{index:024}" for index in range(letters // 28 - 1))
         pairs = frozenset((name[12:], name[12:]) for name in names)
-        strength = PrivilegedAccounts(
+        privileged = PrivilegedAccounts(
             accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | pairs,
             namespaces=names,
             cross_namespace=names,
@@ -206,7 +206,7 @@ class TestShards:
             roles=pairs,
         )
         built = compile_admission_objects(
-            SITE, build_many_agents(agents, length=32), (DEFAULT,), strength=strength
+            SITE, build_many_agents(agents, length=32), (DEFAULT,), privileged=privileged
         )
         assert max(len(json.dumps(guard.body)) for guard in built) < 1_500_000
         assert (
@@ -224,7 +224,7 @@ class TestShards:
         triggers = tuple(DeletionTrigger("x", "labels", key, ("*",), ("no",)) for key in keys)
         names = frozenset(f"{index:024}" for index in range(130))
         pairs = frozenset((name[12:], name[12:]) for name in names)
-        strength = PrivilegedAccounts(
+        privileged = PrivilegedAccounts(
             accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | pairs,
             namespaces=names,
             cross_namespace=names,
@@ -235,7 +235,7 @@ class TestShards:
         owners = frozenset((STATEFUL_SETS, f"{index:036}") for index in range(99))
         site = replace(SITE, deletion_triggers=triggers, observed=ObservedOwners(objects=owners))
         agents = build_many_agents(735, length=32)
-        built = compile_admission_objects(site, agents, (DEFAULT,), strength=strength)
+        built = compile_admission_objects(site, agents, (DEFAULT,), privileged=privileged)
         entries = find_webhook_configuration(built).body["webhooks"]
         conditions = [each["expression"] for entry in entries for each in entry["matchConditions"]]
         assert max(map(len, conditions)) <= 100_000

@@ -37,7 +37,7 @@ def build_configmap_write(user, **more):
         "configmaps",
         build_object(),
         namespace="shop",
-        rights=OPERATOR_INSTALLED_PERMISSIONS,
+        permissions=OPERATOR_INSTALLED_PERMISSIONS,
         **more,
     )
 
@@ -91,10 +91,12 @@ def test_thousands_of_suspended_agents_fit_the_cel_expression_size_limit():
 
 def test_suspension_is_enforced_unless_the_operator_definitely_lost_its_policy_permission():
     assert not collect_denials(
-        POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), rights=frozenset())
+        POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), permissions=frozenset())
     )
     unknown = frozenset({(POLICIES, "validatingadmissionpolicies", "?")})
-    assert collect_denials(POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), rights=unknown))
+    assert collect_denials(
+        POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), permissions=unknown)
+    )
 
 
 @pytest.mark.parametrize(
@@ -120,7 +122,9 @@ def test_suspended_agent_may_only_renew_a_lease(namespace, spec, metadata, allow
     new, old = build_object("leader", held | spec, **metadata), build_object("leader", held)
     ask = SimulatedRequest(KIRO, "UPDATE", "leases", new, old, "coordination.k8s.io", namespace)
     assert (
-        not collect_denials(POLICY_FOR_KIRO, replace(ask, rights=OPERATOR_INSTALLED_PERMISSIONS))
+        not collect_denials(
+            POLICY_FOR_KIRO, replace(ask, permissions=OPERATOR_INSTALLED_PERMISSIONS)
+        )
     ) == allowed
 
 
@@ -141,7 +145,7 @@ def build_identity_update(user, old, new, resource="agentidentities/status"):
         old,
         GROUP,
         name="kiro",
-        rights=OPERATOR_INSTALLED_PERMISSIONS,
+        permissions=OPERATOR_INSTALLED_PERMISSIONS,
     )
 
 

@@ -43,7 +43,7 @@ class SimulatedRequest:
     home: Mapping[str, str] = field(default_factory=dict)
     creator: str = ""
     born: str = "2026-01-01T00:00:00Z"
-    rights: frozenset[tuple[str, str, str]] = frozenset()
+    permissions: frozenset[tuple[str, str, str]] = frozenset()
     rbac: Rbac | None = None
     options: Mapping[str, Any] = field(default_factory=dict)
     dry_run: bool = False
@@ -87,7 +87,7 @@ class SimulatedRequest:
             question["group"],
             "/".join(question[part] for part in ("resource", "subresource") if part in question),
         )
-        allowed = (group, resource, verb) in self.rights
+        allowed = (group, resource, verb) in self.permissions
         if self.rbac and not allowed:
             home, name = question["serviceAccount"].split("/")
             grants = self.rbac.list_grants(
@@ -96,7 +96,7 @@ class SimulatedRequest:
             allowed = is_allowed_by_rbac(
                 grants, RbacRequest(verb, group, resource, question.get("namespace", ""))
             )
-        return {"allowed": allowed, "errored": (group, resource, "?") in self.rights}
+        return {"allowed": allowed, "errored": (group, resource, "?") in self.permissions}
 
     def get_namespace_labels(self) -> dict[str, str]:
         """Returns the labels of the request's namespace, including the name label that the API

@@ -34,14 +34,14 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
             "1", Operation(ask.operation), *about, user, ask.object, ask.old, ask.dry_run
         )
         outside = _FakeRuleDependencies(self, ask)
-        door = AgentRuleEvaluator(
+        evaluator = AgentRuleEvaluator(
             outside,
             outside,
             outside,
             history_omits_secrets=self.site.history_omits_secrets,
             profile=self.site.profile,
         )
-        found = run_sync(door.evaluate_rules(request, timeout=60))
+        found = run_sync(evaluator.evaluate_rules(request, timeout=60))
         return (
             found.message
             if isinstance(found, AdmissionAnswer)
@@ -50,12 +50,12 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
 
 
 def compile_admission_objects(
-    site, identities, environments, reviewers=(), strength=BASELINE_PRIVILEGED_ACCOUNTS
+    site, identities, environments, reviewers=(), privileged=BASELINE_PRIVILEGED_ACCOUNTS
 ):
     built = CompiledAdmissionObjects(
-        compiling.build_admission_objects(site, identities, environments, reviewers, strength)
+        compiling.build_admission_objects(site, identities, environments, reviewers, privileged)
     )
-    built.settings, built.strength = (*identities, *environments), strength
+    built.settings, built.privileged = (*identities, *environments), privileged
     built.site = site
     return built
 
@@ -81,7 +81,7 @@ class _FakeRuleDependencies:
         return frozenset()
 
     async def get_privileged_accounts(self, _):
-        return self.built.strength
+        return self.built.privileged
 
     async def check_privilege_by_access_review(self, *about):
         return await LivePrivilegedAccounts(

@@ -87,7 +87,7 @@ class NotificationHarness:
             post,
             outbox,
             known,
-            self.operator.notices,
+            self.operator.event_recorder,
             metrics,
             folder=folder,
             deletions_outbox=deletions_outbox,
@@ -105,7 +105,7 @@ class NotificationHarness:
             ),
             set[str](),
         )
-        self.told = RequestNotificationReconciler(
+        self.request_reconciler = RequestNotificationReconciler(
             clock, self.operator.statuses, outbox, lambda: self.addresses.recipients
         )
 
@@ -126,12 +126,17 @@ class NotificationHarness:
         for _ in range(0, seconds, every):
             self.operator.clock.forward(timedelta(seconds=every))
             for document in self.operator.world.list_objects("changerequests"):
-                self.told.handle_request_event("MODIFIED", document)
+                self.request_reconciler.handle_request_event("MODIFIED", document)
             for document in self.operator.world.list_objects("approvals"):
                 is_new = document["metadata"]["name"] not in self.approvals
                 self.approvals.add(document["metadata"]["name"])
                 self.signatures.handle_approval_event("ADDED" if is_new else "MODIFIED", document)
-            for service in (self.operator.lifecycle, self.addresses, self.signatures, self.told):
+            for service in (
+                self.operator.lifecycle,
+                self.addresses,
+                self.signatures,
+                self.request_reconciler,
+            ):
                 self.operator.reconcile_once(service)
         return self.post.take_sent_messages()
 

@@ -86,7 +86,7 @@ class FakeProtectionWriters:
     broken: str = ""
     seconds: float = 0.0
     left_out: tuple[str, ...] = ()
-    guards: list[
+    applied: list[
         tuple[Sequence[AgentIdentity], Sequence[ProtectedEnvironment], Sequence[Reviewer], bytes]
     ] = field(default_factory=list)
     files: list[tuple[Sequence[AgentIdentity], bytes]] = field(default_factory=list)
@@ -107,7 +107,7 @@ class FakeProtectionWriters:
         self.files.append((identities, bundle))
 
     async def apply_admission_objects(self, identities: Sequence[AgentIdentity], *rest: Any) -> Any:
-        self.guards.append((identities, *rest))
+        self.applied.append((identities, *rest))
         return self.left_out
 
 
@@ -134,42 +134,48 @@ class OperatorHarness:
             stored_log=StoredLogWriter(self.api, self.clock, size_mib=0),
         )
         self.metrics, self.statuses = context.metrics, context.statuses
-        self.notices, self.rights = context.event_recorder, context.rbac
-        self._told = len(world.events)
+        self.event_recorder, self.rbac = context.event_recorder, context.rbac
+        self._events_taken = len(world.events)
         for plural in OURS:
             for document in world.list_objects(plural):
                 self.statuses.handle_watch_event(plural, "ADDED", document)
-        self.news: list[Notification] = []
-        self.kept = FakeProtectionWriters()
-        self.follows: Callable[[str], bool] = lambda _: True
+        self.notifications: list[Notification] = []
+        self.writers = FakeProtectionWriters()
+        self.covers_deletion: Callable[[str], bool] = lambda _: True
         self.wire(context)
 
     def wire(self, context: OperatorContext) -> None:
         """Build the reconcilers as the product does, and name those that tests run."""
-        collector = OperatorExtension(notify=lambda _, news: self.news.append(news))
+        collector = OperatorExtension(notify=lambda _, news: self.notifications.append(news))
         parts = operator_wiring.build_operator(
             context, [*list_feature_hook_functions("operator"), lambda *_: collector]
         )
         by_type = {type(each): each for loop in parts.loops for each in loop._reconcilers}
-        self.drift, self.glass = by_type[ProtectionDriftReconciler], by_type[BreakGlassReconciler]
+        self.drift, self.break_glass = (
+            by_type[ProtectionDriftReconciler],
+            by_type[BreakGlassReconciler],
+        )
         self.orphans = by_type[OrphanedApprovalReconciler]
         self.lifecycle, self.keeping = (
             by_type[ChangeRequestReconciler],
             by_type[RetentionReconciler],
         )
-        self.room, self.health = by_type[HistoryPruneReconciler], by_type[HistoryHealthReconciler]
-        self.losses, self.shown = by_type[LossReportReconciler], by_type[HistoryWebhookReconciler]
+        self.pruner, self.health = by_type[HistoryPruneReconciler], by_type[HistoryHealthReconciler]
+        self.losses, self.history_webhook = (
+            by_type[LossReportReconciler],
+            by_type[HistoryWebhookReconciler],
+        )
         self.tampering, self.outage = by_type[LockdownReconciler], parts.outage
         incidents = count()
         self.tampering._new_incident_id = lambda: f"incident-{next(incidents)}"
         [self.postures] = [each.task.__self__ for each in parts.extensions if each.task]
         [self.accidents] = filter(None, (extension.accidents for extension in parts.extensions))
         self.protection = operator_wiring._build_protection_reconciler(
-            context, self.kept, self.kept, self.outage, self.kept
+            context, self.writers, self.writers, self.outage, self.writers
         )
         self.keeping._history = replace(
             self.keeping._history,
-            covers_deletion=lambda name: self.follows(name),  # noqa: PLW0108  # tests replace it
+            covers_deletion=lambda name: self.covers_deletion(name),  # noqa: PLW0108  # tests replace it
         )
 
     def reconcile_once(self, reconciler: Any, snapshot: Snapshot | None = None) -> Any:
@@ -180,7 +186,7 @@ class OperatorHarness:
 
     def take_new_events(self) -> list[Json]:
         """Returns the Events that were created since the last call."""
-        since, self._told = self._told, len(self.world.events)
+        since, self._events_taken = self._events_taken, len(self.world.events)
         return [
             document
             for event, plural, document in self.world.events[since:]

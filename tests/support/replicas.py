@@ -139,13 +139,13 @@ class WebhookReplica:
         self.requests = FaultInjectingProxy(
             ApiChangeRequestStore(api, lambda: self.log.position), self.clock
         )
-        self.rights = ListingWatches(world)
+        self.rbac_watches = ListingWatches(world)
         self.services = build_webhook_services(
             make_settings(**{"history": False, "max_open_requests": 20, **settings}),
             WebhookAdapters(
                 api=api,
                 clock=self.clock,
-                watches=self.rights,
+                watches=self.rbac_watches,
                 state=self.state,
                 live=self.live,
                 requests=self.requests,

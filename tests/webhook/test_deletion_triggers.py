@@ -18,7 +18,7 @@ from countersign.presentation.warnings import list_warnings
 from tests.agent_rules._approved_access import grant_permission
 from tests.agent_rules._escalating import (
     ALL,
-    WITHOUT_THE_DOOR,
+    POLICIES_ONLY,
     assert_allowed_everywhere,
     build_labelled_request,
 )
@@ -249,7 +249,7 @@ def build_api_request(group, resource, added, spec=None):
 def test_update_of_data_reaches_the_webhook_or_a_fallback_policy(group, resource, spec):
     asked = build_api_request(group, resource, TRACKED, spec)
     assert list_called_rule_webhooks(ALL, asked)
-    hardened.assert_denied(asked, "another tool", built=WITHOUT_THE_DOOR[0])
+    hardened.assert_denied(asked, "another tool", built=POLICIES_ONLY[0])
     note = {"annotations": {"example.com/note": "x", "helm.sh/resource-policy": "keep"}}
     assert_allowed_everywhere(build_api_request(group, resource, note, spec))
 

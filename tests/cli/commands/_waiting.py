@@ -25,7 +25,7 @@ class WaitingAgent:
             *(requests or (build_change_request(),)), username="system:serviceaccount:agents:kiro"
         )
         self.world = InMemoryCluster(NOW)
-        self.told = io.StringIO()
+        self.output = io.StringIO()
         self.sent = folder / "sent"
         self.then = []
         monkeypatch.setenv("HOME", str(folder))
@@ -38,7 +38,7 @@ class WaitingAgent:
             self.desk,
             names or (PAYMENTS,),
             sent,
-            Terminal(self.told),
+            Terminal(self.output),
             ManualClock(self.world),
             show_progress=progress,
         )

@@ -37,7 +37,7 @@ def test_wait_runs_the_command_once_after_approval_and_returns_its_status(agent)
     assert agent.times_sent == 1
     assert not agent.then
     assert (
-        agent.told.getvalue()
+        agent.output.getvalue()
         == f"{PAYMENTS}: bob approved. The requester can now run the same command again, until 2026-11-22 13:01:00 UTC.\n"
     )
 
@@ -48,7 +48,7 @@ def test_wait_reports_a_rejection_with_its_reason(agent):
     assert agent.times_sent == 0
     assert (
         f"{PAYMENTS}: bob rejected it: no comment\nThe command was not run, because the request was not approved."
-        in agent.told.getvalue()
+        in agent.output.getvalue()
     )
 
 
@@ -56,7 +56,7 @@ def test_wait_reports_an_expired_request(agent):
     agent.desk.set_status(PAYMENTS, outcome="Expired", message="It expired at noon.")
     assert agent.wait() == EXIT_EXPIRED
     assert agent.times_sent == 0
-    assert "It expired at noon." in agent.told.getvalue()
+    assert "It expired at noon." in agent.output.getvalue()
 
 
 def test_interrupted_wait_can_be_restarted_and_runs_the_command_once(agent):
@@ -79,7 +79,7 @@ def test_wait_fails_if_it_does_not_run_the_given_command(agent):
     """This happens if a denial names the change request of another change."""
     agent.desk.set_status(PAYMENTS, outcome="Executed", message="Approved and executed.")
     assert (agent.wait(status=0), agent.times_sent) == (1, 0)
-    assert "The command was not run" in agent.told.getvalue()
+    assert "The command was not run" in agent.output.getvalue()
     assert agent.wait(command=False) == 0
 
 
@@ -98,7 +98,7 @@ def test_wait_does_not_rerun_a_successful_command_for_the_same_change_request_ui
 ):
     agent.decide()
     assert [agent.wait(status=0), agent.wait(status=0), agent.times_sent] == [0, 1, 1]
-    assert "already succeeded for this change request" in agent.told.getvalue()
+    assert "already succeeded for this change request" in agent.output.getvalue()
     _replace_request_uid(agent, monkeypatch)
     assert (agent.wait(status=0), agent.times_sent) == (0, 2)
 
@@ -119,7 +119,7 @@ def test_wait_keeps_retrying_during_a_cluster_outage(agent, monkeypatch):
         agent.decide,
     ]
     assert agent.wait(progress=True) == 7
-    assert "retrying automatically: The connection was refused." in agent.told.getvalue()
+    assert "retrying automatically: The connection was refused." in agent.output.getvalue()
 
 
 def test_wait_gives_up_after_the_requests_expiry_time(agent, monkeypatch):
@@ -158,7 +158,7 @@ def test_wait_says_to_resend_the_command_if_the_request_is_obsolete(agent, reaso
         PAYMENTS, outcome="Expired", conditions=[{"type": "Settled", "reason": reason}]
     )
     assert (agent.wait(), agent.times_sent) == (EXIT_EXPIRED, 0)
-    assert "run your original command again" in agent.told.getvalue()
+    assert "run your original command again" in agent.output.getvalue()
 
 
 def test_wait_names_the_team_that_is_missing(tmp_path, monkeypatch):
@@ -167,13 +167,13 @@ def test_wait_names_the_team_that_is_missing(tmp_path, monkeypatch):
     agent.desk.add_teams(owners="bob")
     agent.then = [agent.decide]
     assert agent.wait(progress=True, command=False) == 0
-    assert "lacks 1 approval from team owners. Who can approve: bob.\n" in agent.told.getvalue()
+    assert "lacks 1 approval from team owners. Who can approve: bob.\n" in agent.output.getvalue()
 
 
 def test_wait_prints_each_progress_message_once(agent):
     agent.then = [lambda: None, lambda: None, agent.decide]
     assert agent.wait(progress=True, command=False) == 0
-    shown = agent.told.getvalue()
+    shown = agent.output.getvalue()
     assert shown.count("Waiting for approval (0 of 1 so far)") == 1
     assert "Who can approve: bob or carol." in shown
     assert agent.times_sent == 0
@@ -185,7 +185,7 @@ def test_wait_reports_a_nonexistent_program_before_waiting(agent):
             agent.desk,
             [PAYMENTS],
             ["COMMAND"],
-            Terminal(agent.told),
+            Terminal(agent.output),
             ManualClock(agent.world),
             show_progress=False,
         )

@@ -54,7 +54,7 @@ class Scenario:
         snapshot = self.world.snapshot()
         for _ in range(duration // every):
             self.world.now += every
-            for reconciler in (self.notifying.addresses, self.notifying.told):
+            for reconciler in (self.notifying.addresses, self.notifying.request_reconciler):
                 self.operator.reconcile_once(reconciler, snapshot)
             with suppress(CountersignError):
                 self.operator.reconcile_once(self.notifying.deletions, snapshot)

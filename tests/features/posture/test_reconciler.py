@@ -63,7 +63,7 @@ class FakePostureCluster:
         if self.broken:
             raise ApiError(403, "not yours to ask")
         by_rbac = is_allowed_by_rbac(
-            Rbac(*self.operator.rights.get_roles_and_bindings()).list_grants(
+            Rbac(*self.operator.rbac.get_roles_and_bindings()).list_grants(
                 (spec["user"],), frozenset(spec["groups"])
             ),
             request,

@@ -39,13 +39,13 @@ class WebUiSite:
     def __init__(self) -> None:
         self.requests: dict[str, Json] = {}
         self.comments: list[str] = []
-        self.book = WebUiCache(HOST)
+        self.cache = WebUiCache(HOST)
         self.listening = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
         self.port, self.local = (each.getsockname()[1] for each in self.listening)
         clock = SystemClock()
         app = create_web_ui_app(
-            self.book,
-            ApprovalSubmitter(self, self.book, clock),
+            self.cache,
+            ApprovalSubmitter(self, self.cache, clock),
             clock,
             host=HOST,
             local=self.local,
@@ -110,7 +110,7 @@ class WebUiSite:
             {"lastSigned": last_signed},
         )
         self._notify_listener(
-            self.book.handle_reviewer_event,
+            self.cache.handle_reviewer_event,
             {"metadata": {"name": name}, "spec": spec, "status": status},
         )
 
@@ -124,7 +124,7 @@ class WebUiSite:
             int(document["metadata"].get("resourceVersion", 0)) + 1
         )
         self.requests[document["metadata"]["name"]] = document
-        self._notify_listener(self.book.handle_request_event, document)
+        self._notify_listener(self.cache.handle_request_event, document)
 
     def _notify_listener(self, listener: Any, document: Json) -> None:
         """The web UI's cache may be changed only from the server's thread."""

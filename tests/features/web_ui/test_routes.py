@@ -99,7 +99,7 @@ def test_passkey_list_shows_each_reviewers_last_signature_with_any_key(site):
 
 def test_cluster_name_is_hidden_from_visitors_who_are_not_signed_in(site):
     site.add_deletion_request("shop")
-    waiting.until(lambda: site.book.cluster, "the cache was to see the request")
+    waiting.until(lambda: site.cache.cluster, "the cache was to see the request")
     assert "prod-eu-1" in httpx.get(f"http://127.0.0.1:{site.local}/passkeys").text
     for address in ("/", "/register", "/nothing"):
         headers = {"host": HOST, "accept": "text/html"}

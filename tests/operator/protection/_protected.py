@@ -48,7 +48,7 @@ class ProtectedCluster:
         )
         self.api.policy = add_unknown_default
         self.clock = ManualClock(self.api.world)
-        self.told: list[tuple[str, str]] = []
+        self.reported: list[tuple[str, str]] = []
         self.repairs: list[Repair] = []
         self.pause, self.woken, self.watches = pause, 0, ManualWatches()
         self.observed = ObservedOwners()
@@ -60,7 +60,7 @@ class ProtectedCluster:
     ) -> AdmissionCompiler:
         def record_repair(repair: Repair) -> None:
             self.repairs.append(repair)
-            self.told.append((repair.name, repair.what.value))
+            self.reported.append((repair.name, repair.what.value))
 
         self.watches = ManualWatches()  # the previous process's watches no longer deliver events
         self.writer = AdmissionObjectWriter(
@@ -77,7 +77,7 @@ class ProtectedCluster:
             self.writer,
             namespace="countersign",
             webhook_url="https://127.0.0.1:1/validate",
-            privileged_accounts=self._strength,
+            privileged_accounts=self._get_privileged_accounts,
             profile=profile,
             owners=owners,
             observed=lambda: self.observed,
@@ -86,7 +86,7 @@ class ProtectedCluster:
     def _wake(self) -> None:
         self.woken += 1
 
-    async def _strength(self, *_: object) -> PrivilegedAccounts:
+    async def _get_privileged_accounts(self, *_: object) -> PrivilegedAccounts:
         return BASELINE_PRIVILEGED_ACCOUNTS
 
     async def maintain(

@@ -197,7 +197,7 @@ class TestWaitingForPoliciesToLoad:
         world = build_cluster_denying_webhook_writes(49)
         await world.maintain()
         assert CONFIGURATION in world.api.objects
-        assert world.told == []
+        assert world.reported == []
 
     async def test_persistently_denied_webhook_write_raises_an_error_with_the_likely_cause(self):
         world = build_cluster_denying_webhook_writes(50)
@@ -367,7 +367,7 @@ class TestUninstalling:
         assert CONFIGURATION not in world.api.objects
         assert await world.maintain() == ()
         assert CONFIGURATION not in world.api.objects
-        assert world.told == []
+        assert world.reported == []
 
     async def test_admission_object_is_not_recreated_while_its_owner_role_is_terminating(
         self, world

@@ -150,7 +150,7 @@ async def test_stored_write_without_an_answer_is_neither_reverted_nor_reported(w
     assert not await falls_back(world)
     await world.send_current_state(path)
     assert "agents:new" in str(world.api.objects[path])
-    assert world.told == []
+    assert world.reported == []
 
 
 async def test_write_that_is_stored_after_a_newer_one_is_corrected_but_not_reported(world):
@@ -162,10 +162,10 @@ async def test_write_that_is_stored_after_a_newer_one_is_corrected_but_not_repor
     world.api.world.put(CONFIGURATION, late)
     await world.send_current_state(CONFIGURATION)
     assert "agents:newer" in str(world.api.objects[CONFIGURATION])
-    assert world.told == []
+    assert world.reported == []
     world.tamper(CONFIGURATION, narrow_selector)
     await world.send_current_state(CONFIGURATION)
-    assert world.told == [("countersign", "changed")]
+    assert world.reported == [("countersign", "changed")]
 
 
 async def test_tampering_is_reported_even_if_the_first_repair_times_out(world):
@@ -178,7 +178,7 @@ async def test_tampering_is_reported_even_if_the_first_repair_times_out(world):
     await world.send_current_state(CONFIGURATION)
     world.api.policy = add_unknown_default
     await world.maintain()
-    assert world.told == [("countersign", "changed")]
+    assert world.reported == [("countersign", "changed")]
 
 
 async def test_label_policy_is_kept_for_a_minute_of_transient_errors(world):

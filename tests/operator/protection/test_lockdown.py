@@ -223,15 +223,15 @@ def test_break_glass_announcement_start_and_end_are_each_reported(story, operato
     told = []
     for step in (timedelta(0), 4 * MINUTE, MINUTE, 30 * MINUTE, 30 * MINUTE):
         operator.clock.forward(step)
-        operator.reconcile_once(operator.glass)
+        operator.reconcile_once(operator.break_glass)
         told.append([event["reason"] for event in operator.take_new_events()])
     assert told == [["GlassAnnounced"], [], ["GlassBroken"], [], ["GlassWhole"]]
-    assert [news.title for news in operator.news] == [
+    assert [news.title for news in operator.notifications] == [
         "Break-glass announced: people will soon need no approval on prod-eu-1",
         "Break-glass is active: people need no approval on prod-eu-1",
         "Break-glass has ended on prod-eu-1",
     ]
-    assert [news.tone for news in operator.news] == ["warning", "warning", "success"]
+    assert [news.tone for news in operator.notifications] == ["warning", "warning", "success"]
     records = [json.loads(line) for line in operator.log.lines[1:]]
     assert [record["glass"]["state"] for record in records] == [
         "GlassAnnounced",
@@ -240,7 +240,7 @@ def test_break_glass_announcement_start_and_end_are_each_reported(story, operato
     ]
     assert "erin@example.com" in str(records[1])
     assert re.search(r"from \S+T\S+Z to \S+T\S+Z\.", records[1]["glass"]["what"])
-    assert " UTC to " in operator.news[1].text
+    assert " UTC to " in operator.notifications[1].text
 
 
 def test_break_glass_cancelled_in_time_never_starts(story, operator):
@@ -248,10 +248,10 @@ def test_break_glass_cancelled_in_time_never_starts(story, operator):
         del document["spec"]["glass"]
 
     story.world.update("protectedenvironments", "default", build_break_glass_update(story))
-    operator.reconcile_once(operator.glass)
+    operator.reconcile_once(operator.break_glass)
     story.world.update("protectedenvironments", "default", cancel_break_glass)
     operator.clock.forward(10 * MINUTE)
-    operator.reconcile_once(operator.glass)
+    operator.reconcile_once(operator.break_glass)
     assert [event["reason"] for event in operator.take_new_events()] == ["GlassAnnounced"]
     assert read_metric_samples(operator.metrics)["countersign_glass_broken"] == 0
 

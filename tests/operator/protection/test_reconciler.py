@@ -236,11 +236,11 @@ class TestApplyingThePlan:
         assert (story.world.get("protectedenvironments", "default") or {})["spec"][
             "registration"
         ] == "Closed"
-        [(identities, environments, _, bundle, agents_only)] = operator.kept.guards
+        [(identities, environments, _, bundle, agents_only)] = operator.writers.applied
         assert (len(identities), len(environments), bundle, agents_only) == (1, 1, b"BUNDLE", [])
         assert [
             ([each.meta.name for each in identities], bundle)
-            for identities, bundle in operator.kept.files
+            for identities, bundle in operator.writers.files
         ] == [(["kiro"], b"BUNDLE")]
         for plural in ("agentidentities", "reviewers", "protectedenvironments"):
             assert all("conditions" in each["status"] for each in story.world.list_objects(plural))
@@ -251,7 +251,7 @@ class TestApplyingThePlan:
         story.add_namespace("bots", labels={"kube-countersign.dev/accounts": "agents"})
         story.add_namespace("other", labels={"kube-countersign.dev/accounts": "people"})
         operator.reconcile_once(operator.protection)
-        assert operator.kept.guards[-1][-1] == ["bots"]
+        assert operator.writers.applied[-1][-1] == ["bots"]
 
     def test_metric_reports_environments_with_too_few_reviewers(self, story, operator):
         story.add_environment("many", approvals={"required": 9})
@@ -313,7 +313,7 @@ class TestApplyingThePlan:
             listed = story.world.list_objects("agentidentities")
             return {each["metadata"]["name"] for each in listed if "status" in each}
 
-        operator.kept.seconds = 2.0
+        operator.writers.seconds = 2.0
         assert operator.reconcile_once(operator.protection) == story.world.now + timedelta(
             seconds=2
         )
@@ -323,7 +323,7 @@ class TestApplyingThePlan:
         operator.reconcile_once(operator.protection)
         assert list_agents_in_force() == {"kiro"}
         story.wait(timedelta(seconds=2))
-        operator.kept.seconds = 0.0
+        operator.writers.seconds = 0.0
         assert operator.reconcile_once(operator.protection) is None
         assert list_agents_in_force() == {"kiro", "late"}
 
@@ -349,7 +349,7 @@ class TestApplyingThePlan:
 
         story.add_environment("late")
         story.add_agent("newcomer")
-        monkeypatch.setattr(operator.kept, "apply_admission_objects", maintain)
+        monkeypatch.setattr(operator.writers, "apply_admission_objects", maintain)
         operator.reconcile_once(operator.protection, view)
         told = {
             each["metadata"]["name"]
@@ -363,9 +363,9 @@ class TestApplyingThePlan:
         ] == 1
 
     def test_nothing_is_written_while_the_chart_is_being_uninstalled(self, operator):
-        operator.kept.bundle = None
+        operator.writers.bundle = None
         operator.reconcile_once(operator.protection)
-        assert (operator.api.writes(), operator.kept.guards) == ([], [])
+        assert (operator.api.writes(), operator.writers.applied) == ([], [])
 
     @pytest.mark.parametrize("broken", ["certificate", "files"])
     def test_policies_and_labels_are_reconciled_although_another_step_fails(
@@ -373,20 +373,20 @@ class TestApplyingThePlan:
     ):
         story.update_spec("protectedenvironments", "default", protectFrom="People")
         operator.reconcile_once(operator.protection)
-        operator.kept.broken = broken
+        operator.writers.broken = broken
         story.add_namespace("new")
         with pytest.raises(ApiError, match=f"no {broken}"):
             operator.reconcile_once(operator.protection)
-        assert [bundle for *_, bundle, _ in operator.kept.guards] == [b"BUNDLE"] * 2
+        assert [bundle for *_, bundle, _ in operator.writers.applied] == [b"BUNDLE"] * 2
         assert LABEL_PROTECTED in self.get_namespace_labels(story, "new")
 
     def test_webhook_configuration_is_written_even_with_an_empty_ca_bundle(self, operator):
         """If a user-provided certificate does not exist yet, protected requests must be denied, not
         allowed.
         """
-        operator.kept.bundle = b""
+        operator.writers.bundle = b""
         operator.reconcile_once(operator.protection)
-        assert [bundle for *_, bundle, _ in operator.kept.guards] == [b""]
+        assert [bundle for *_, bundle, _ in operator.writers.applied] == [b""]
 
     def test_one_failed_write_is_raised_but_does_not_block_the_other_writes(self, story, operator):
         story.update_spec("protectedenvironments", "default", protectFrom="People")
@@ -400,7 +400,7 @@ class TestApplyingThePlan:
         with pytest.raises(ApiError, match="no label"):
             operator.reconcile_once(operator.protection, memory)
         assert self.get_namespace_labels(story, "shop") == {LABEL_PROTECTED: "People"}
-        assert operator.kept.files
+        assert operator.writers.files
         assert "status" in (story.world.get("reviewers", "bob") or {})
 
     @pytest.mark.parametrize("status", [400, 403, 422])
@@ -423,7 +423,7 @@ class TestApplyingThePlan:
             raise ApiError(403, "somebody's policy")
 
         story.add_environment("all", protectFrom="People")
-        monkeypatch.setattr(operator.kept, "apply_admission_objects", maintain)
+        monkeypatch.setattr(operator.writers, "apply_admission_objects", maintain)
         with pytest.raises(ApiError, match="somebody's policy"):
             operator.reconcile_once(operator.protection)
         assert self.get_namespace_labels(story, "payments")[LABEL_PROTECTED] == "People"

@@ -43,20 +43,20 @@ class TestRevertingTampering:
         assert strip_server_managed_fields(world.api.objects[path]) != before
         await world.send_current_state(path)
         assert strip_server_managed_fields(world.api.objects[path]) == before
-        assert world.told == [(path.rpartition("/")[2], "changed")]
+        assert world.reported == [(path.rpartition("/")[2], "changed")]
         assert len(world.api.writes()) == 1
 
     async def test_one_tampering_is_reported_once_despite_repeated_watch_events(self, world):
         world.tamper(CONFIGURATION, remove_all_webhooks)
         for _ in range(3):
             await world.send_current_state(CONFIGURATION)
-        assert len(world.told) == 1
+        assert len(world.reported) == 1
 
     async def test_deleted_admission_object_is_recreated(self, world):
         whole = copy.deepcopy(strip_server_managed_fields(world.api.objects.pop(CONFIGURATION)))
         await world.send_current_state(CONFIGURATION, "DELETED")
         assert strip_server_managed_fields(world.api.objects[CONFIGURATION]) == whole
-        assert world.told == [("countersign", "deleted")]
+        assert world.reported == [("countersign", "deleted")]
 
     async def test_admission_object_that_was_changed_and_then_deleted_is_recreated(self, world):
         tampered = copy.deepcopy(world.api.objects.pop(CONFIGURATION))
@@ -97,7 +97,7 @@ class TestRevertingTampering:
         world.api.calls.clear()
         await world.send_watch_event("MODIFIED", CONFIGURATION, attacked)
         assert world.api.calls == []
-        assert world.told == [("countersign", "changed")]
+        assert world.reported == [("countersign", "changed")]
 
     async def test_failed_repair_triggers_an_immediate_reconcile_that_retries_it(self, world):
         world.api.failing["PATCH", CONFIGURATION] = ApiError(500, "no")
@@ -190,7 +190,7 @@ class TestMutatedWrites:
         world.api.policy = force_fail_open
         world.tamper(CONFIGURATION, remove_all_webhooks)
         await world.send_current_state(CONFIGURATION)
-        assert (world.told, world.woken) == ([("countersign", "changed")], 1)
+        assert (world.reported, world.woken) == ([("countersign", "changed")], 1)
 
 
 class TestWatching:
@@ -210,7 +210,7 @@ class TestWatching:
         await world.maintain()
         await asyncio.gather(*world.writer._tasks)
         assert world.api.objects[CONFIGURATION]["webhooks"]
-        assert world.told == [("countersign", "changed")]
+        assert world.reported == [("countersign", "changed")]
 
     async def test_tampering_that_our_own_update_overwrites_is_reported_once(
         self, world, monkeypatch
@@ -226,10 +226,10 @@ class TestWatching:
 
         monkeypatch.setattr(world.api, "patch", patch)
         await world.maintain(bundle=b"ANOTHER")
-        assert world.told == []
+        assert world.reported == []
         for _ in range(2):
             await world.send_watch_event("MODIFIED", CONFIGURATION, found[0])
-        assert world.told == [("countersign", "changed")]
+        assert world.reported == [("countersign", "changed")]
         assert world.api.objects[CONFIGURATION]["webhooks"]
 
     async def test_unsynced_watch_raises_an_error_but_admission_objects_are_still_written(

@@ -380,7 +380,7 @@ BY_MANIFEST = {"app.kubernetes.io/part-of": "countersign"}
 
 
 @pytest.mark.parametrize(
-    ("user", "name", "labels", "rights", "is_refused"),
+    ("user", "name", "labels", "permissions", "is_refused"),
     [
         (ALICE, "countersign", {}, INSTALLED, True),
         (ALICE, "countersign", {}, frozenset(), False),
@@ -397,7 +397,7 @@ BY_MANIFEST = {"app.kubernetes.io/part-of": "countersign"}
     ],
 )
 def test_countersigns_namespace_can_be_deleted_only_after_helm_uninstall(
-    user, name, labels, rights, is_refused
+    user, name, labels, permissions, is_refused
 ):
     """Deleting the namespace would delete Helm's release record, and leave all our admission
     objects behind.
@@ -409,7 +409,7 @@ def test_countersigns_namespace_can_be_deleted_only_after_helm_uninstall(
         old={"metadata": {"name": name, "labels": labels}},
         namespace=name,
         name=name,
-        rights=rights,
+        permissions=permissions,
     )
     found = set(collect_denials(ALL, ask))
     assert all(
@@ -419,7 +419,7 @@ def test_countersigns_namespace_can_be_deleted_only_after_helm_uninstall(
 
 
 @pytest.mark.parametrize(
-    ("user", "manager", "rights", "is_denied"),
+    ("user", "manager", "permissions", "is_denied"),
     [
         (ALICE, "Helm", INSTALLED, True),
         (ALICE, "", INSTALLED, True),
@@ -430,13 +430,13 @@ def test_countersigns_namespace_can_be_deleted_only_after_helm_uninstall(
     ids=["installed", "label removed", "uninstalled", "with the manifest file", "with its owner"],
 )
 def test_historys_namespace_can_be_deleted_only_after_helm_uninstall(
-    user, manager, rights, is_denied
+    user, manager, permissions, is_denied
 ):
     name = "countersign-history"
     labels = {**BY_MANIFEST, "app.kubernetes.io/managed-by": manager}
     old = {"metadata": {"name": name, "labels": labels}}
     request = SimulatedRequest(
-        user, "DELETE", "namespaces", old=old, namespace=name, name=name, rights=rights
+        user, "DELETE", "namespaces", old=old, namespace=name, name=name, permissions=permissions
     )
     denials = set(collect_denials(ALL, request))
     assert ["holds the copies" in each for each in denials] == ([True] if is_denied else [])

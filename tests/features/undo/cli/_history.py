@@ -89,7 +89,7 @@ def locate(document):
     )
 
 
-def build_helm_record(revision, status, release="web", kind="Secret", manifest="", **more):
+def build_helm_revision(revision, status, release="web", kind="Secret", manifest="", **more):
     info = {"status": status}
     contents = json.dumps(
         {"name": release, "version": revision, "info": info, "manifest": manifest, **more}
@@ -276,7 +276,7 @@ class HistoryCluster(FakeRetentionCluster):
             if verb == "patch" or path.endswith("/selfsubjectreviews"):
                 return super().send_raw_request(verb, path, document)
             path, _, query = unquote(path).partition("?")
-            self._raise_if_told(verb, path)
+            self._raise_injected_error(verb, path)
             options = {key: values[0] for key, values in parse_qs(query).items()}
             if verb == "create" and f"/namespaces/{STORE}/" in path:
                 return document if "dryRun" in options else self._store_in_history(document)
@@ -301,7 +301,7 @@ class HistoryCluster(FakeRetentionCluster):
                 "metadata": {"continue": str(end) if items[end:] else ""},
             }
 
-    def _raise_if_told(self, verb, path):
+    def _raise_injected_error(self, verb, path):
         for (failing, part), answer in self.errors.items():
             if verb == failing and part in path:
                 raise KubectlError(answer, answer)

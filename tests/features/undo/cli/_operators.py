@@ -8,7 +8,7 @@ from tests.features.undo.cli._history import (
     NOT_SERVED,
     HistoryCluster,
     build,
-    build_helm_record,
+    build_helm_revision,
     refer_to,
 )
 from tests.features.undo.history._recorded import COLLECTOR
@@ -113,7 +113,7 @@ class OperatorCluster(HistoryCluster):
             build_webhook(metadata),
         ]
         if with_helm:
-            documents.append(build_helm_record(1, "uninstalling"))
+            documents.append(build_helm_revision(1, "uninstalling"))
         self.parts = {document["kind"]: self.create(document) for document in documents}
 
     def add_ledger(self, namespace, **metadata):

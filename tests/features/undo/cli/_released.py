@@ -5,8 +5,8 @@ import json
 from countersign.api.advance_retention import AdvanceRetention
 from countersign.features.undo.cli.discard import discard_retained_data
 from tests.features.undo.cli._retained import (
+    LABEL_RETAINED,
     LATER,
-    MARK,
     FakeRetentionCluster,
     build_manifest,
     run_undo,
@@ -45,8 +45,8 @@ class Cluster(FakeRetentionCluster):
         claim = document["spec"]["claimRef"]
         saved = AdvanceRetention("Delete", HOUR, hint, "shop", claim["name"], claim["uid"])
         document["metadata"] |= {
-            "labels": {MARK: "always"},
-            "annotations": {MARK: saved.serialize()},
+            "labels": {LABEL_RETAINED: "always"},
+            "annotations": {LABEL_RETAINED: saved.serialize()},
             "resourceVersion": "7",
         }
 

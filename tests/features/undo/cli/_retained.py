@@ -32,7 +32,7 @@ from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import HOUR, NOW
 
 HOME = "countersign"
-MARK, UNDO, UNDONE, DISCARD = (
+LABEL_RETAINED, UNDO, UNDONE, DISCARD = (
     f"kube-countersign.dev/{each}" for each in ("kept", "undo", "undone", "discard")
 )
 LATER = NOW + 24 * HOUR
@@ -166,9 +166,9 @@ class FakeRetentionCluster(FakeKubectl):
                 "capacity": {"storage": "50Gi"},
             }
             disk["metadata"] |= {
-                "labels": {MARK: "true"},
+                "labels": {LABEL_RETAINED: "true"},
                 "annotations": {
-                    MARK: render_canonical_json(
+                    LABEL_RETAINED: render_canonical_json(
                         {
                             "record": name,
                             "policy": "Delete",
@@ -205,7 +205,7 @@ class FakeRetentionCluster(FakeKubectl):
             **told,
         }
         written = build_manifest("ConfigMap", name, HOME)
-        written["metadata"] |= {"labels": {MARK: "true"}, "annotations": {}}
+        written["metadata"] |= {"labels": {LABEL_RETAINED: "true"}, "annotations": {}}
         written["data"] = {"record": json.dumps(record)}
         written["binaryData"] = {
             "objects.json.gz": base64.b64encode(
@@ -293,7 +293,7 @@ class FakeRetentionCluster(FakeKubectl):
             disks = [
                 each
                 for each in self.get_objects_by_name("persistentvolumes").values()
-                if name in get_string(each, "metadata", "annotations", MARK)
+                if name in get_string(each, "metadata", "annotations", LABEL_RETAINED)
             ]
             if DISCARD in notes:
                 del self.objects["configmaps", HOME, name]

@@ -25,7 +25,7 @@ from tests.features.undo.cli._history import (
     HistoryCluster,
     build,
     build_binding,
-    build_helm_record,
+    build_helm_revision,
 )
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import HOUR, KIRO, NOW
@@ -168,8 +168,8 @@ def test_partly_evicted_deletion_says_so(cluster, evicted_at, code, by_name):
     ("earlier", "status"), [("superseded", "deployed"), ("deployed", "failed")]
 )
 def test_uninstalled_release_gets_its_status_back(cluster, earlier, status):
-    last = cluster.create(build_helm_record(2, "uninstalling"))
-    delete(cluster, cluster.create(build_helm_record(1, earlier)))
+    last = cluster.create(build_helm_revision(2, "uninstalling"))
+    delete(cluster, cluster.create(build_helm_revision(1, earlier)))
     delete(cluster, last)
     assert cluster.undo(**PRUNE) == 0
     restored = cluster.read(last)

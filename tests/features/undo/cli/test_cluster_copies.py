@@ -13,7 +13,7 @@ from tests.features.undo.cli._deletions import (
     list_deletions,
     list_rows,
 )
-from tests.features.undo.cli._history import build, build_helm_record
+from tests.features.undo.cli._history import build, build_helm_revision
 from tests.features.undo.cli._operators import (
     SERVICE,
     OperatorCluster,
@@ -99,8 +99,8 @@ def test_tenant_pulls_in_nothing_from_outside_their_namespace(cluster, kind, cla
     theirs = cluster.create(build(kind, "vault", namespace, metadata=annotate("web", "bank")))
     listed = f"{{apiVersion: {theirs['apiVersion']}, kind: {kind}, metadata: {{name: vault, namespace: '{namespace}'}}}}"
     bait = {
-        "manifest": build_helm_record(1, "deployed", manifest=listed),
-        "annotations": build_helm_record(1, "deployed"),
+        "manifest": build_helm_revision(1, "deployed", manifest=listed),
+        "annotations": build_helm_revision(1, "deployed"),
         "owner": create(cluster, "bait", owner=theirs),
     }[claim]
     if claim == "annotations":
@@ -116,7 +116,7 @@ def test_object_in_another_namespace_joins_by_its_own_annotations(cluster):
     member = cluster.create(build("Secret", "part", "bank", metadata=annotate()))
     listed = "{apiVersion: v1, kind: Secret, metadata: {name: part, namespace: bank}}"
     delete(cluster, member)
-    delete(cluster, cluster.create(build_helm_record(1, "uninstalling", manifest=listed)))
+    delete(cluster, cluster.create(build_helm_revision(1, "uninstalling", manifest=listed)))
     assert (cluster.undo(**PRUNE), bool(cluster.read(member))) == (0, True)
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from countersign.kube.times import parse_time
 from tests.features.undo.cli._deletions import PRUNE, create, delete
-from tests.features.undo.cli._history import build, build_helm_record
+from tests.features.undo.cli._history import build, build_helm_revision
 
 ARGO = {"finalizers": ["resources-finalizer.argocd.argoproj.io"]}
 
@@ -77,7 +77,7 @@ def test_without_a_list_it_cannot_tell_unless_nothing_was_pruned(cluster, kind, 
     [({}, "web"), ({"releaseName": "other"}, "other"), ({"targetNamespace": "bank"}, "bank-web")],
 )
 def test_helm_release_is_complete_with_its_revisions(cluster, spec, release):
-    revision = cluster.create(build_helm_record(1, "uninstalling", release))
+    revision = cluster.create(build_helm_revision(1, "uninstalling", release))
     delete(cluster, cluster.create(build("HelmRelease", "web", spec=spec)))
     delete(cluster, revision, "controller")
     delete(cluster, create(cluster, "key"), "controller")
@@ -89,6 +89,6 @@ def test_helm_release_is_complete_with_its_revisions(cluster, spec, release):
 
 
 def test_helm_release_that_was_never_uninstalled_is_complete(cluster):
-    cluster.create(build_helm_record(1, "deployed"))
+    cluster.create(build_helm_revision(1, "deployed"))
     delete(cluster, cluster.create(build("HelmRelease", "web")))
     assert cluster.undo(**PRUNE, privileged=True) == 0

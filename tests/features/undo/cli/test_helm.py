@@ -8,7 +8,7 @@ from tests.features.undo.cli._history import (
     STORE,
     build,
     build_binding,
-    build_helm_record,
+    build_helm_revision,
     refer_to,
 )
 from tests.support.objects import KIRO
@@ -27,18 +27,18 @@ EXTRA = chart("ConfigMap", "extra")
 
 
 def install(shop, by="", kind="Secret"):
-    for each in (build_helm_record(1, "deployed", kind=kind), FIRST, SECOND):
+    for each in (build_helm_revision(1, "deployed", kind=kind), FIRST, SECOND):
         shop.create(each, by)
 
 
 def set_status(shop, revision, status, by=KIRO, kind="Secret"):
-    record = build_helm_record(revision, status, kind=kind)
+    record = build_helm_revision(revision, status, kind=kind)
     shop.update(record, by, data=record["data"], metadata={"labels": record["metadata"]["labels"]})
 
 
 def upgrade(shop, *new, revision=2, by=KIRO, hook="", kind="Secret"):
     """Writes in Helm's order. With the hook "killed", Helm stops before it has finished."""
-    record = shop.create(build_helm_record(revision, "pending-upgrade", kind=kind), by)
+    record = shop.create(build_helm_revision(revision, "pending-upgrade", kind=kind), by)
 
     def run_hook():
         shop.update(
@@ -59,7 +59,7 @@ def upgrade(shop, *new, revision=2, by=KIRO, hook="", kind="Secret"):
 
 
 def read_release(shop, kind="Secret"):
-    records = [shop.read(build_helm_record(each, "", kind=kind)) for each in (1, 2, 3)]
+    records = [shop.read(build_helm_revision(each, "", kind=kind)) for each in (1, 2, 3)]
     statuses = [each["metadata"]["labels"]["status"] for each in records if each]
     return [shop.read(each)["data"]["tag"] for each in (FIRST, SECOND)], statuses
 
@@ -138,7 +138,7 @@ def test_release_with_a_later_revision_is_left_to_its_owner(shop):
 
 def test_installation_with_a_later_revision_is_not_deleted(shop):
     install(shop, KIRO)
-    shop.create(build_helm_record(2, "deployed"))
+    shop.create(build_helm_revision(2, "deployed"))
     assert (shop.undo(created=True), shop.calls) == (1, [])
     assert "has a later revision" in shop.shown
     assert "owner" not in shop.shown
@@ -159,7 +159,7 @@ def test_release_whose_records_cannot_be_read_is_left_to_helm(shop):
 
 
 def uninstall(shop, revisions):
-    for each in (FIRST, SECOND, *(build_helm_record(each, "") for each in revisions)):
+    for each in (FIRST, SECOND, *(build_helm_revision(each, "") for each in revisions)):
         shop.delete(each)
 
 
@@ -173,12 +173,12 @@ def test_release_that_the_agent_upgraded_and_uninstalled_returns_as_it_was(shop)
 def test_uninstalled_release_is_not_mixed_into_a_new_installation(shop):
     install(shop)
     uninstall(shop, [1])
-    shop.create(build_helm_record(1, "pending-install"))
+    shop.create(build_helm_revision(1, "pending-install"))
     assert (shop.undo(), shop.calls) == (1, [])
     assert "has been installed again" in shop.shown
 
 
-REAL = build_helm_record(2, "deployed")
+REAL = build_helm_revision(2, "deployed")
 
 
 @pytest.mark.parametrize(
@@ -186,10 +186,10 @@ REAL = build_helm_record(2, "deployed")
     [
         REAL | {"type": "Opaque"},
         REAL | {"data": {"release": "AAAA"}},
-        REAL | {"data": build_helm_record(7, "deployed")["data"]},
+        REAL | {"data": build_helm_revision(7, "deployed")["data"]},
         REAL | {"kind": "ServiceAccount"},
         REAL | {"kind": "ConfigMap"},
-        build_helm_record(2, "deployed", release="x" * 64, kind="ConfigMap"),
+        build_helm_revision(2, "deployed", release="x" * 64, kind="ConfigMap"),
     ],
 )
 def test_object_with_only_the_name_of_a_record_is_an_ordinary_object(shop, imitation):
@@ -202,7 +202,7 @@ def test_object_with_only_the_name_of_a_record_is_an_ordinary_object(shop, imita
 def test_imitation_of_a_later_record_does_not_block_the_revert(shop):
     install(shop)
     upgrade(shop)
-    shop.create(build_helm_record(9, "deployed") | {"type": "Opaque"})
+    shop.create(build_helm_revision(9, "deployed") | {"type": "Opaque"})
     assert (shop.undo(), read_release(shop)) == (0, REVERTED)
 
 

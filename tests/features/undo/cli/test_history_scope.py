@@ -14,7 +14,7 @@ from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.kube.document import get_owner_uids, get_uid
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._deletions import PRUNE, create, delete, list_deletions
-from tests.features.undo.cli._history import FORBIDDEN, STORE, build, build_helm_record, refer_to
+from tests.features.undo.cli._history import FORBIDDEN, STORE, build, build_helm_revision, refer_to
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import NOW
 
@@ -83,7 +83,7 @@ def lose_application(shop):
     record = shop.approve_deletion(service)
     shop.delete(service)
     manifest = "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: a}}"
-    delete(shop, shop.create(build_helm_record(1, "uninstalling", manifest=manifest)))
+    delete(shop, shop.create(build_helm_revision(1, "uninstalling", manifest=manifest)))
     return delete(shop, create(shop, "key")), record
 
 
@@ -149,7 +149,7 @@ def test_need_that_goes_during_the_undo_in_an_unread_namespace_is_named(shop):
     shop.add_namespace("bank")
     theirs = shop.create(build("Secret", "theirs", "bank"))
     manifest = "{apiVersion: v1, kind: Secret, metadata: {name: theirs, namespace: bank}}"
-    delete(shop, shop.create(build_helm_record(1, "uninstalling", manifest=manifest)))
+    delete(shop, shop.create(build_helm_revision(1, "uninstalling", manifest=manifest)))
     owner = shop.create(build("ClusterRole", "reader", ""))
     delete(shop, create(shop, "key", owner=owner))
     shop.meanwhile = lambda: [shop.delete(theirs), shop.delete(owner)]

@@ -16,7 +16,7 @@ from tests.features.undo.cli._history import (
     FORBIDDEN,
     HistoryCluster,
     build,
-    build_helm_record,
+    build_helm_revision,
     refer_to,
 )
 from tests.features.undo.history._recorded import COLLECTOR
@@ -202,7 +202,9 @@ def test_release_returns_with_its_manifest_or_its_owner_is_to_deploy_it(cluster,
     delete(cluster, create(cluster, "key"), "erin")
     for revision, status in ((1, "superseded"), (2, "uninstalling")):
         manifest = MANIFEST.replace("reader", f"reader-{revision}")
-        delete(cluster, cluster.create(build_helm_record(revision, status, "web", kind, manifest)))
+        delete(
+            cluster, cluster.create(build_helm_revision(revision, status, "web", kind, manifest))
+        )
     for _ in range(2):
         assert cluster.undo(**PRUNE) == 1
         assert re.findall(r"Missing: (\S+ \S+),", cluster.shown) == [
@@ -232,7 +234,7 @@ def lose_member_of_release(cluster, name, kind="Secret"):
 )
 def test_object_needs_the_manifest_of_a_release_that_has_stayed(cluster, status, name, code):
     manifest = MANIFEST + "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}"
-    cluster.create(build_helm_record(10, status, manifest=manifest))
+    cluster.create(build_helm_revision(10, status, manifest=manifest))
     delete(cluster, create(cluster, "settings", "ConfigMap"), "erin")
     lose_member_of_release(cluster, name)
     for _ in range(2):
@@ -250,7 +252,7 @@ def test_release_that_the_person_may_not_read_gets_a_warning(cluster):
 
 def build_large_revision(status, inflated):
     packed = base64.b64encode(base64.b64encode(gzip.compress(inflated, 1))).decode()
-    return build_helm_record(1, status) | {"data": {"release": packed}}
+    return build_helm_revision(1, status) | {"data": {"release": packed}}
 
 
 def inflate_manifest(manifest):
@@ -283,7 +285,7 @@ def test_too_large_release_that_has_stayed_is_named_as_not_checked(cluster):
 
 def test_job_in_a_manifest_gets_only_a_warning(cluster):
     manifest = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}}"
-    delete(cluster, cluster.create(build_helm_record(1, "uninstalling", manifest=manifest)))
+    delete(cluster, cluster.create(build_helm_revision(1, "uninstalling", manifest=manifest)))
     assert cluster.undo(**PRUNE) == 0
     assert "Warning: there is no jobs.batch shop/migrate" in cluster.shown
     assert REDEPLOY not in cluster.shown

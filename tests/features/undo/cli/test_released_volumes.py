@@ -14,8 +14,8 @@ from tests.features.undo.cli._deletions import find_arguments
 from tests.features.undo.cli._released import Cluster, replace_pvc_of_a_workload
 from tests.features.undo.cli._retained import (
     DISCARD,
+    LABEL_RETAINED,
     LATER,
-    MARK,
     build_manifest,
     run_undo,
 )
@@ -123,7 +123,11 @@ def test_unretain_changes_only_volumes_whose_pvcs_stay(cluster):
     cluster.add_bound_disk("live")
     cluster.add_bound_disk("going", deletionTimestamp=render_time(NOW))
     assert unretain_bound_volumes(cluster, cluster.build_interactive_terminal("y"), yes=False) == 0
-    metadata = {"resourceVersion": "7", "labels": {MARK: None}, "annotations": {MARK: None}}
+    metadata = {
+        "resourceVersion": "7",
+        "labels": {LABEL_RETAINED: None},
+        "annotations": {LABEL_RETAINED: None},
+    }
     patch = {"metadata": metadata, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
     assert cluster.patches == {"new-live": patch}
 

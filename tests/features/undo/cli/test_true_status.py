@@ -9,7 +9,7 @@ from countersign.features.undo.cli.undo import _build_parser, _parse_arguments
 from countersign.features.undo.volumes.record import LOST_KEY
 from countersign.kube.document import get_owner_uids
 from tests.features.undo.cli._deletions import PRUNE, SHOP, create, delete, list_names, list_rows
-from tests.features.undo.cli._history import build, build_helm_record, refer_to
+from tests.features.undo.cli._history import build, build_helm_revision, refer_to
 from tests.features.undo.cli._operators import annotate
 from tests.features.undo.cli._retained import HOME
 from tests.features.undo.history._recorded import COLLECTOR
@@ -127,8 +127,8 @@ def test_hook_that_stays_returns_in_its_last_version(shop):
 
 
 def test_object_that_a_failed_upgrade_has_dropped_is_not_missing(shop):
-    delete(shop, shop.create(build_helm_record(1, "deployed", manifest=list_in_manifest("old"))))
-    delete(shop, shop.create(build_helm_record(2, "uninstalling", manifest="")))
+    delete(shop, shop.create(build_helm_revision(1, "deployed", manifest=list_in_manifest("old"))))
+    delete(shop, shop.create(build_helm_revision(2, "uninstalling", manifest="")))
     assert (shop.undo(**PRUNE), "Warning: there is no" in shop.shown) == (0, True)
 
 
@@ -136,13 +136,15 @@ def test_manifest_is_located_in_the_namespace_that_its_release_names(shop):
     shop.add_namespace("bank")
     shop.create(build("ConfigMap", "settings", "bank"))
     manifest = list_in_manifest("settings")
-    delete(shop, shop.create(build_helm_record(1, "deployed", manifest=manifest, namespace="bank")))
+    delete(
+        shop, shop.create(build_helm_revision(1, "deployed", manifest=manifest, namespace="bank"))
+    )
     assert shop.undo(**PRUNE) == 0
 
 
 def test_document_that_cannot_be_parsed_hides_no_other(shop):
     manifest = 'a: "it\\\'s"\n---\n' + list_in_manifest("absent")
-    delete(shop, shop.create(build_helm_record(1, "deployed", manifest=manifest)))
+    delete(shop, shop.create(build_helm_revision(1, "deployed", manifest=manifest)))
     assert shop.undo(**PRUNE) == 1
     assert "Missing: configmaps shop/absent" in shop.shown
     assert "cannot parse in full" in shop.shown
@@ -152,7 +154,7 @@ def test_document_that_cannot_be_parsed_hides_no_other(shop):
 def test_release_is_found_in_a_config_map_or_said_to_be_unchecked(shop, driver):
     if driver:
         manifest = list_in_manifest("settings", "absent")
-        shop.create(build_helm_record(1, "deployed", kind=driver, manifest=manifest))
+        shop.create(build_helm_revision(1, "deployed", kind=driver, manifest=manifest))
     delete(shop, shop.create(build("ConfigMap", "settings", metadata=annotate())))
     assert shop.undo(**PRUNE) == int(bool(driver))
     assert ("has no revision" in shop.shown) is (driver is None)
@@ -209,7 +211,7 @@ class TestSecondRun:
     def test_what_a_joined_object_lacks_is_still_missing(self, shop):
         manifest = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}}"
         delete(shop, shop.create(build_workload(USES_KEY)), "erin")
-        delete(shop, shop.create(build_helm_record(1, "deployed", manifest=manifest)))
+        delete(shop, shop.create(build_helm_revision(1, "deployed", manifest=manifest)))
         assert [shop.undo(**PRUNE), shop.undo(**PRUNE)] == [1, 1]
         assert "Missing: secrets shop/key" in shop.shown
 

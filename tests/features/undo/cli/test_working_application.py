@@ -18,7 +18,7 @@ from countersign.kube.document import get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._history import CONFLICT, FORBIDDEN, IMMUTABLE, STORE, build, refer_to
-from tests.features.undo.cli._retained import HOME, MARK
+from tests.features.undo.cli._retained import HOME, LABEL_RETAINED
 from tests.support.objects import HOUR, NOW
 
 DATABASE = build("Ledger", "db", spec={"instances": 1})
@@ -53,7 +53,7 @@ def retain(shop, name="db-1", prefix=RELEASED_PREFIX, ago=timedelta(), stored=No
         "omitted": [],
     }
     packed = gzip.compress(json.dumps([build_claim(name, f"old-{name}", **metadata)]).encode())
-    marks = {"labels": {MARK: "true"}, "annotations": {MARK: prefix + name}}
+    marks = {"labels": {LABEL_RETAINED: "true"}, "annotations": {LABEL_RETAINED: prefix + name}}
     config_map = build("ConfigMap", prefix + name, HOME, metadata=marks)
     fields = {key: value for key, value in (record | (stored or {})).items() if value is not None}
     config_map["data"] = {"record": json.dumps(fields)}

@@ -138,7 +138,7 @@ def prune(kept, after=MINUTE):
     """The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB."""
     operator = OperatorHarness(kept.world)
     reconcile_with_retention(operator, after=after)
-    operator.reconcile_once(operator.room)
+    operator.reconcile_once(operator.pruner)
     kept.replica.clock.forward(timedelta(seconds=3))
     return operator
 

@@ -99,8 +99,8 @@ def test_only_another_namespaces_release_is_copied_from_kube_system(plural, home
 
 def write_webhook_entries(operator):
     operator.world.put(f"/apis/{RBAC}/v1/clusterroles/{STORE}", {})
-    operator.shown._get_cluster_config = lambda: SITE
-    operator.reconcile_once(operator.shown)
+    operator.history_webhook._get_cluster_config = lambda: SITE
+    operator.reconcile_once(operator.history_webhook)
     path = f"{get_collection_path('ValidatingWebhookConfiguration')}/{STORE}"
     return operator.world.objects[path]["webhooks"]
 

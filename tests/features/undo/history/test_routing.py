@@ -25,7 +25,7 @@ from countersign.features.undo.history.webhook_configuration import (
 )
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
 from countersign.policies.shards import split_identities_into_cel_shards
-from tests.agent_rules._escalating import STRENGTH
+from tests.agent_rules._escalating import PRIVILEGED
 from tests.features.undo.history._recorded import STORE, build_write
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_request
 from tests.support.admission import list_called_rule_webhooks, list_called_webhooks
@@ -81,7 +81,7 @@ def build_snapshot(environment, *, in_force=True):
     ids=["default", "data and Secrets", "audit"],
 )
 def test_every_write_that_is_left_reaches_a_deciding_entry(environment):
-    compiled = compile_admission_objects(SITE, IDENTITIES, (environment,), strength=STRENGTH)
+    compiled = compile_admission_objects(SITE, IDENTITIES, (environment,), privileged=PRIVILEGED)
     snapshot = build_snapshot(environment)
     left = 0
     for kind in {*list_kinds_that_get_agent_label(SITE, [environment]), *UNLABELLED}:

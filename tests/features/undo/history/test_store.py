@@ -43,7 +43,7 @@ def prune_history(kept, after=MINUTE):
     """Prunes with a newly started operator, whose store is limited to 1 MiB."""
     operator = OperatorHarness(kept.world)
     reconcile_with_retention(operator, after=after)
-    operator.reconcile_once(operator.room)
+    operator.reconcile_once(operator.pruner)
     return {each.entry.place.name: each.entry.lost for each in kept.changes()}
 
 
@@ -194,7 +194,7 @@ def test_metric_reports_a_deletion_that_is_evicted_before_it_expires(
             kept.delete(str(number))
     operator = OperatorHarness(kept.world, history_max_entries=max_entries)
     reconcile_with_retention(operator, after=after)
-    operator.reconcile_once(operator.room)
+    operator.reconcile_once(operator.pruner)
     samples = read_metric_samples(operator.metrics)
     assert samples["countersign_history_deletion_evicted_timestamp_seconds"] == (
         operator.clock.now().timestamp() if is_reported else 0
@@ -222,9 +222,9 @@ def test_history_of_an_approved_deletion_is_stored_until_its_retention_ends(kept
 def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_record_it(kept):
     world, operator = kept.world, OperatorHarness(kept.world)
     world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
-    shown = operator.shown
+    shown = operator.history_webhook
     shown._get_cluster_config = lambda: ClusterConfig("u", "countersign", "", b"", mutating=True)
-    operator.follows = shown.will_webhook_record_deletion
+    operator.covers_deletion = shown.will_webhook_record_deletion
 
     def list_webhook_entries():
         operator.reconcile_once(shown)

@@ -114,15 +114,15 @@ def test_rejected_webhook_configuration_is_reported_and_does_not_keep_the_operat
     url = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
     operator.api.failing["PATCH", f"{url}/countersign-history"] = ApiError(403, "no webhooks")
     kept.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
-    operator.shown._get_cluster_config = lambda: SITE
+    operator.history_webhook._get_cluster_config = lambda: SITE
     with pytest.raises(ApiError, match="no webhooks"):
-        operator.reconcile_once(operator.shown)
+        operator.reconcile_once(operator.history_webhook)
     assert list_findings() == []
     kept.story.wait(MINUTE)
-    operator.reconcile_once(operator.shown)
+    operator.reconcile_once(operator.history_webhook)
     assert "no webhooks" in str(list_findings())
     operator.api.failing.clear()
-    operator.reconcile_once(operator.shown)
+    operator.reconcile_once(operator.history_webhook)
     assert list_findings() == []
 
 
@@ -318,7 +318,7 @@ def test_expired_secret_copy_is_deleted_even_without_its_owner_reference(kept, o
         namespace=STORE,
     )
     reconcile_with_retention(operator, after=8 * DAY)
-    operator.reconcile_once(operator.room)
+    operator.reconcile_once(operator.pruner)
     assert kept.world.list_objects("secrets", namespace=STORE) == []
 
 
