@@ -40,6 +40,7 @@ POLICIES_ONLY = [
     )
     for why in ("older_webhooks", "may_hibernate")
 ]
+"""The admission objects of clusters in which policies enforce the agent rules, and not the webhook."""
 
 
 def assert_denied_everywhere(request, *words, built=ALL):
@@ -47,7 +48,8 @@ def assert_denied_everywhere(request, *words, built=ALL):
     deny it too.
     """
     hardened.assert_denied(request, *words, built=built)
-    # An older webhook reads the pod itself, so no policy denies that request.
+    # A webhook of a release without the agent rules reads the pod itself, so no policy denies that
+    # request.
     if built is ALL and (request.operation != "CONNECT" or not request.read):
         for each in POLICIES_ONLY:
             hardened.assert_denied(request, built=each)

@@ -19,7 +19,7 @@ _BUILD = "from tests.controlplane import docker; print(docker.build_image(docker
 
 @cache
 def load_image(cluster: Cluster) -> str:
-    """Builds and loads the earlier image, and returns its tag. Raises HarnessError."""
+    """Builds and loads the image of `COMMIT`, and returns its tag. Raises HarnessError."""
     if not _FOLDER.exists():
         _run(ROOT, "git", "clone", "--quiet", "--no-checkout", ".", str(_FOLDER))
     _run(_FOLDER, "git", "checkout", "--quiet", COMMIT)
@@ -29,7 +29,7 @@ def load_image(cluster: Cluster) -> str:
 
 
 def install(cluster: Cluster) -> None:
-    """Downgrades the cluster to the earlier version. Raises HarnessError."""
+    """Downgrades the cluster to `COMMIT`. Raises HarnessError."""
     layout = cluster.paths
     values = chart.merge_values(
         chart.load_installed_values(layout), {"image": {"tag": load_image(cluster)}}

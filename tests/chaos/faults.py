@@ -177,8 +177,8 @@ def _stop_etcd(stage: ChaosCluster) -> None:
 
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
-    # This fault is not `gentle`, because the earlier chart removes permissions from pods that are
-    # still running.
+    # This fault is not `gentle`, because the chart of `earlier.COMMIT` removes permissions from pods
+    # that are still running.
     Fault(
         "back to an earlier version, and forward again",
         _downgrade_and_upgrade,

@@ -126,8 +126,8 @@ def add_descriptions_and_defaults(schema: Schema, values: list[ChartValue]) -> S
 
 
 def allow_deprecated_values(schema: Schema, without_effect: Mapping[str, str]) -> None:
-    """Makes the schema accept the values of earlier charts with any content, because an upgrade
-    carries them over.
+    """Makes the schema accept the values in files/without-effect.yaml with any content. Released
+    charts had them, and an upgrade carries them over.
     """
     for path, instead in without_effect.items():
         *parents, name = path.split(".")

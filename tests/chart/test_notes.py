@@ -44,7 +44,9 @@ def test_notes_show_valid_commands_that_register_two_reviewers(
 
 
 def test_deprecated_value_is_accepted_and_named_in_the_notes(chart: Chart) -> None:
-    """Such a value is carried over from an earlier chart, so an error would block the upgrade."""
+    """An upgrade carries over a value that the chart has dropped, such as `noteEvery`, so an error
+    would block the upgrade.
+    """
     known: dict[str, str] = yaml.safe_load((CHART / "files" / "without-effect.yaml").read_text())
     assert known
     for path, instead in known.items():

@@ -262,6 +262,7 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
             ),
         )
     }
+    # Prefixes of admission objects that the operator no longer generates, but must be able to delete.
     earlier = (
         "agents-borrowing",
         "agents-data-1",

@@ -1,7 +1,7 @@
-"""Tests that the current code can fully read what earlier versions stored: objects with their
+"""Tests that the current code can fully read what released versions stored: objects with their
 signatures, a decision log, and chart values.
 
-Each folder in `load_stored_objects` is named after the commit that wrote it, with that commit's
+Each folder in tests/compatibility/stored is named after the commit that wrote it, with that commit's
 webhook, operator and reviewers on a real API server. Never edit these files. If one can no longer
 be read, the bug is in the current code.
 """

@@ -14,7 +14,7 @@ import sys
 
 from countersign.__main__ import main
 
-# The upgrade tests also run earlier releases, whose exception has another name and module.
+# The upgrade tests also run releases. Up to b96e007e, the exception is `LeaseLost`, in another module.
 LEASE_ERROR_NAMES = ("LeaseLostError", "LeaseLost")
 
 

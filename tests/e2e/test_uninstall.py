@@ -218,7 +218,7 @@ def uninstall_under_protect_from_people(own):
 
 
 def recover_after_namespace_was_deleted_first(own, tmp_path):
-    """Simulates an older version, which allowed deleting the namespace.
+    """Simulates a release whose admission policies did not deny deleting Countersign's namespace.
 
     This user's kubectl defaults also prompt before each deletion.
     """

@@ -1,7 +1,7 @@
 """Removing protection is itself a protected change (invariant 10): exactly the approved change is
 allowed.
 
-test_unprotecting_roads.py tries every kind of request as a dry run. Attack 35 swaps one weakening
+test_unprotecting_paths.py tries every kind of request as a dry run. Attack 35 swaps one weakening
 for another.
 """
 

@@ -167,6 +167,7 @@ class Oracle:
     def _find_requiring_approval(
         self, request: Request, who: OracleRequester
     ) -> tuple[list[Json], list[Json]]:
+        """Returns the environments that require approval, and those that exempt the requester."""
         barring = [
             environment
             for environment in self._matching(request, who)
@@ -222,6 +223,7 @@ class Oracle:
                 )
 
     def _filter_covering(self, environments: list[Json], namespace: str) -> list[Json]:
+        """Returns those of the environments that cover the namespace."""
         home = self.world.get("namespaces", namespace)
         return [
             each
@@ -420,6 +422,7 @@ class Oracle:
     # ── approvals ──
 
     def _build_namespace_deletion(self, request: Request) -> Act | None:
+        """Returns the deletion of the target's namespace, whose approval also covers the target."""
         home = (
             self.world.get("namespaces", request.namespace)
             if request.namespace and request.resource != "namespaces"

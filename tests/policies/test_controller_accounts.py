@@ -1,5 +1,6 @@
 """No pod may run as a built-in controller, because our admission checks exempt those:
-escalation/policies/controllers.py. Agents cannot get their tokens either (test_escalation.py).
+policies/controller_accounts.py. Agents cannot get their tokens either
+(tests/agent_rules/test_escalation.py).
 """
 
 from dataclasses import replace

@@ -1,5 +1,6 @@
 """When a write copies or omits Countersign's labels and annotations, the mutating policy corrects
-them. The write is denied only where that is not possible (policies/metadata.py, label.py).
+them. The write is denied only where that is not possible (policies/metadata.py,
+policies/agent_label.py).
 """
 
 from dataclasses import replace

@@ -77,10 +77,10 @@ class SimulatedRequest:
         }
 
     def check_authorization(self, question: Mapping[str, str], verb: str) -> dict[str, bool]:
-        """Answers like the API server's authorizer, from `rbac` and from `rights`, which every
+        """Answers like the API server's authorizer, from `rbac` and from `permissions`, which every
         ServiceAccount has in all namespaces.
 
-        Each item of `rights` is (group, resource/subresource, verb). The verb "?" makes the
+        Each item of `permissions` is (group, resource/subresource, verb). The verb "?" makes the
         authorizer return an error.
         """
         group, resource = (

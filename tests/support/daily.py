@@ -2,7 +2,7 @@
 
 Every step that our policies deny must be justified here.
 
-tests/escalation/test_daily_jobs.py runs every job through the policies, and docs/reference/protected-kinds.md lists
+tests/agent_rules/test_daily_jobs.py runs every job through the policies, and docs/reference/protected-kinds.md lists
 those that need a person. The roles come from the projects' own Helm charts.
 """
 

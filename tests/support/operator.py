@@ -79,7 +79,7 @@ class FakeProtectionWriters:
     files.
 
     `broken` names the part that fails. A `bundle` of None means that Countersign is being
-    uninstalled.
+    uninstalled. `applied` has the arguments of each call of `apply_admission_objects`.
     """
 
     bundle: bytes | None = b"BUNDLE"
@@ -112,11 +112,11 @@ class FakeProtectionWriters:
 
 
 class OperatorHarness:
-    """One process. Another one over the same world is the same after a restart.
+    """One operator process. A second instance on the same fake cluster simulates a restart.
 
-    `settings` change the product's defaults. Faked are the watches, the incident numbers, the
-    admission policies and the certificate (`kept`), and whether the API servers have loaded the
-    history's webhook (`follows`).
+    `settings` change the product's defaults. The harness fakes the watches, the incident numbers,
+    the writers of the admission policies and the certificate (`writers`), and whether the API
+    servers have loaded the history's webhook (`covers_deletion`).
     """
 
     def __init__(self, world: InMemoryCluster, **settings: Any) -> None:
@@ -146,26 +146,24 @@ class OperatorHarness:
 
     def wire(self, context: OperatorContext) -> None:
         """Build the reconcilers as the product does, and name those that tests run."""
-        collector = OperatorExtension(notify=lambda _, news: self.notifications.append(news))
+        collector = OperatorExtension(
+            notify=lambda _, notification: self.notifications.append(notification)
+        )
         parts = operator_wiring.build_operator(
             context, [*list_feature_hook_functions("operator"), lambda *_: collector]
         )
         by_type = {type(each): each for loop in parts.loops for each in loop._reconcilers}
-        self.drift, self.break_glass = (
-            by_type[ProtectionDriftReconciler],
-            by_type[BreakGlassReconciler],
-        )
+        self.drift = by_type[ProtectionDriftReconciler]
+        self.break_glass = by_type[BreakGlassReconciler]
         self.orphans = by_type[OrphanedApprovalReconciler]
-        self.lifecycle, self.keeping = (
-            by_type[ChangeRequestReconciler],
-            by_type[RetentionReconciler],
-        )
-        self.pruner, self.health = by_type[HistoryPruneReconciler], by_type[HistoryHealthReconciler]
-        self.losses, self.history_webhook = (
-            by_type[LossReportReconciler],
-            by_type[HistoryWebhookReconciler],
-        )
-        self.tampering, self.outage = by_type[LockdownReconciler], parts.outage
+        self.lifecycle = by_type[ChangeRequestReconciler]
+        self.keeping = by_type[RetentionReconciler]
+        self.pruner = by_type[HistoryPruneReconciler]
+        self.health = by_type[HistoryHealthReconciler]
+        self.losses = by_type[LossReportReconciler]
+        self.history_webhook = by_type[HistoryWebhookReconciler]
+        self.tampering = by_type[LockdownReconciler]
+        self.outage = parts.outage
         incidents = count()
         self.tampering._new_incident_id = lambda: f"incident-{next(incidents)}"
         [self.postures] = [each.task.__self__ for each in parts.extensions if each.task]

@@ -162,7 +162,9 @@ def test_non_ascii_username_gets_a_valid_reviewer_name(capsys, keys):
 
 
 def test_existing_reviewer_is_found_by_username_whatever_its_object_name(keys):
-    """This includes object names that an earlier version generated."""
+    """This includes a generated name without a digest, such as `a-b` for a_b@x, as written before
+    such names got one.
+    """
     people = [
         {"kind": "Reviewer", "metadata": {"name": name}, "spec": {"usernames": names}}
         for name, names in (("a-b", ["a_b@x"]), ("bob", ["B@x"]))

@@ -90,6 +90,7 @@ def locate(document):
 
 
 def build_helm_revision(revision, status, release="web", kind="Secret", manifest="", **more):
+    """Builds the Secret or ConfigMap in which Helm stores one revision of a release."""
     info = {"status": status}
     contents = json.dumps(
         {"name": release, "version": revision, "info": info, "manifest": manifest, **more}
