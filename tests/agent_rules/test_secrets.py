@@ -44,7 +44,12 @@ def build_secret(creator="", *, labels=None, kind="Opaque", **data):
 
 
 def build_secret_write(old, new=None, *, by=KIRO):
-    operation = "UPDATE" if old and new else "DELETE" if old else "CREATE"
+    if old and new:
+        operation = "UPDATE"
+    elif old:
+        operation = "DELETE"
+    else:
+        operation = "CREATE"
     return SimulatedRequest(by, operation, "secrets", new, old, namespace="payments", name="key")
 
 

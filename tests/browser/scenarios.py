@@ -168,13 +168,11 @@ class Stage:
 
 def _pluralize(kind: str) -> str:
     word = kind.lower()
-    return (
-        f"{word}es"
-        if word.endswith("s")
-        else f"{word[:-1]}ies"
-        if word.endswith("ty")
-        else f"{word}s"
-    )
+    if word.endswith("s"):
+        return f"{word}es"
+    if word.endswith("ty"):
+        return f"{word[:-1]}ies"
+    return f"{word}s"
 
 
 def _format_path(kind: str, name: str, namespace: str) -> str:

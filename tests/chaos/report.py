@@ -78,14 +78,13 @@ def _find_violations(ledger: Ledger, *, gentle: bool) -> list[str]:
         found.append(f"an approved deletion was told to retry for {delay:.0f} s")
     for change in ledger.changes:
         if not change.done:
-            stood = (
-                "never refused again"
-                if change.executed
-                else "never executed"
-                if change.signed
-                else "never signed"
-            )
-            found.append(f"the approved deletion of {change.name} was {stood}")
+            if change.executed:
+                state = "never refused again"
+            elif change.signed:
+                state = "never executed"
+            else:
+                state = "never signed"
+            found.append(f"the approved deletion of {change.name} was {state}")
     if (
         min(ledger.count_requests(*AGENTS), ledger.count_requests(*PEOPLE)) < FEWEST
         or not ledger.changes

@@ -144,9 +144,9 @@ def _add_property_names(node: Any) -> None:
             _add_property_names(part)
     elif isinstance(node, dict):
         if forbids_unknown_keys(node) and isinstance(node.get("properties"), dict):
-            names = sorted(node["properties"].keys() - {OF_HELM}) + [OF_HELM] * (
-                OF_HELM in node["properties"]
-            )
+            names = sorted(node["properties"].keys() - {OF_HELM})
+            if OF_HELM in node["properties"]:
+                names.append(OF_HELM)
             position = list(node).index("additionalProperties") + 1
             entries = [(key, part) for key, part in node.items() if key != "propertyNames"]
             node.clear()

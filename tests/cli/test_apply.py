@@ -198,7 +198,8 @@ def test_invalid_object_is_rejected_before_the_confirmation():
     ],
 )
 def test_nothing_is_written_if_an_older_cluster_does_not_know_a_field(exists, said):
-    cluster = FakeKubectl(*[build_reviewer(usernames=["bob"])] * exists)
+    stored = [build_reviewer(usernames=["bob"])] if exists else []
+    cluster = FakeKubectl(*stored)
     with (
         patch.object(
             cluster, "run_text" if exists else "send_manifest", side_effect=KubectlError(said, said)

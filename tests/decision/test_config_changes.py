@@ -60,9 +60,13 @@ def evaluate_change(old, new, who, world, *, kind="", operation=None):
             ProtectedEnvironment: "protectedenvironments",
         }[type(old or new)]
     )
-    operation = operation or (
-        Operation.CREATE if old is None else Operation.DELETE if new is None else Operation.UPDATE
-    )
+    if operation is None:
+        if old is None:
+            operation = Operation.CREATE
+        elif new is None:
+            operation = Operation.DELETE
+        else:
+            operation = Operation.UPDATE
     change = ConfigResourceWrite(
         Target("kube-countersign.dev", "v1alpha1", plural, "x"), Change(), operation
     )

@@ -67,8 +67,10 @@ def _format_positional(action: argparse.Action) -> str:
 def _format_arguments(actions: list[argparse.Action]) -> str:
     rows = []
     for action in actions:
-        words = [", ".join(action.option_strings), _format_value(action) * (action.nargs != 0)]
-        required = " (required)" * (action.required and bool(action.option_strings))
+        words = [", ".join(action.option_strings)]
+        if action.nargs != 0:
+            words.append(_format_value(action))
+        required = " (required)" if action.required and action.option_strings else ""
         description = (action.help or "") % vars(action) + required
         rows.append((escape(f"`{' '.join(filter(None, words))}`"), escape(description)))
     return format_table(("Argument", "Description"), rows)

@@ -79,8 +79,9 @@ def run(targets: Sequence[str], seconds: float) -> int:
     missing = readers if find_spec("atheris") is None else []
     readers = [target for target in readers if target not in missing]
     findings: dict[str, str] = {}
-    share = seconds * (LIVES_SHARE if readers else 1) if DECISION in targets else 0.0
+    share = 0.0
     if DECISION in targets:
+        share = seconds * LIVES_SHARE if readers else seconds
         print(
             f"== {DECISION}: random lives of a cluster, each decision held against an oracle ({share:.0f} s)",
             flush=True,

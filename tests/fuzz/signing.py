@@ -89,9 +89,9 @@ class ApprovalStateMachine(ReviewStateMachine):
                     text=next((each for each in others if each != statement), "nothing"),
                 )
             case "in a list" | "beside a list":
-                listed = [each for each in self.requests() if each != request] + [request] * (
-                    flaw == "in a list"
-                )
+                listed = [each for each in self.requests() if each != request]
+                if flaw == "in a list":
+                    listed.append(request)
                 lines = [
                     format_checksum_line(
                         each["metadata"]["name"], each["spec"]["statement"].encode()

@@ -118,14 +118,16 @@ def build_delete_request(
     return SimulatedRequest(user, "DELETE", resource, old=old, **more)
 
 
+def _choose_protect_from(index: int) -> ProtectFrom:
+    if index == 1:
+        return ProtectFrom.PEOPLE
+    return ProtectFrom.AGENTS if index % 2 else ProtectFrom.EVERYONE
+
+
 MANY_ENVIRONMENTS = tuple(
     ProtectedEnvironment(
         Meta(f"e{index}"),
-        ProtectFrom.PEOPLE
-        if index == 1
-        else ProtectFrom.AGENTS
-        if index % 2
-        else ProtectFrom.EVERYONE,
+        _choose_protect_from(index),
         Selector({"team": f"t{index}"}),
         exclude=tuple(f"excluded-{number:03}" for number in range(20)),
     )

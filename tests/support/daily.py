@@ -116,13 +116,12 @@ def build_workload_step(
 ) -> JobStep:
     """Builds the creation of a Deployment or a similar workload."""
     template = {"template": {"spec": build_pod_spec(account, **more)}}
-    spec = (
-        {"jobTemplate": {"spec": template}}
-        if kind == "CronJob"
-        else build_pod_spec(account, **more)
-        if kind == "Pod"
-        else {"replicas": 2, **template}
-    )
+    if kind == "CronJob":
+        spec = {"jobTemplate": {"spec": template}}
+    elif kind == "Pod":
+        spec = build_pod_spec(account, **more)
+    else:
+        spec = {"replicas": 2, **template}
     return build_create_step(kind, name, within, refused=refused, spec=spec)
 
 

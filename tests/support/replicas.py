@@ -262,7 +262,9 @@ class WebhookScenario:
     ) -> AdmissionAnswer:
         """Submits an Approval, which is stored if the webhook allows it."""
         stored = self.world.get("changerequests", request)
-        statement = text if text is not None else (stored["spec"]["statement"] if stored else "")
+        statement = text
+        if statement is None:
+            statement = stored["spec"]["statement"] if stored else ""
         signature = (key or get_software_key(by)).sign(
             statement.encode(), {"Approve": APPROVE, "Confirm": CONFIRM}.get(verdict, REJECT)
         )

@@ -90,10 +90,9 @@ class ScriptedService:
                 )
             case _:
                 pass
+        outcome = "held by a rule" if rules else "held"
         return AdmissionAnswer(
-            allowed=False,
-            reason=Reason.PENDING,
-            message=f"held{' by a rule' * rules}: {request.name}",
+            allowed=False, reason=Reason.PENDING, message=f"{outcome}: {request.name}"
         )
 
 

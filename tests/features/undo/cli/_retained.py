@@ -258,7 +258,8 @@ class FakeRetentionCluster(FakeKubectl):
         namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]
         self._raise_if_unreadable(plural)
         if verb == "create":
-            return self.send_manifest(verb, document, *["--dry-run=server"] * is_dry_run)
+            flags = ["--dry-run=server"] if is_dry_run else []
+            return self.send_manifest(verb, document, *flags)
         if not name:
             return {
                 "items": [
