@@ -31,20 +31,22 @@ from tests.support.objects import HOUR, NOW
 
 
 @pytest.fixture
-def book():
-    book = WebUiCache(HOST)
-    book.handle_reviewer_event("MODIFIED", build_reviewer_document())
-    return book
+def ui_cache():
+    ui_cache = WebUiCache(HOST)
+    ui_cache.handle_reviewer_event("MODIFIED", build_reviewer_document())
+    return ui_cache
 
 
-def test_cache_separates_pending_from_ended_requests(book):
+def test_cache_separates_pending_from_ended_requests(ui_cache):
     signed = [{"reviewer": "bob.smith", "at": "2026-11-22T12:01:00Z"}]
-    book.handle_request_event("MODIFIED", build_request_document("a"))
-    book.handle_request_event("MODIFIED", build_request_document("b", "Executed", approvals=signed))
-    assert [each.name for each in book.list_pending_requests()] == ["a"]
-    assert [entry.name for entry in book.list_ended_requests(RequestFilter())] == ["b"]
-    book.handle_request_event("MODIFIED", build_request_document("a", "Rejected"))
-    assert book.list_pending_requests() == []
+    ui_cache.handle_request_event("MODIFIED", build_request_document("a"))
+    ui_cache.handle_request_event(
+        "MODIFIED", build_request_document("b", "Executed", approvals=signed)
+    )
+    assert [each.name for each in ui_cache.list_pending_requests()] == ["a"]
+    assert [entry.name for entry in ui_cache.list_ended_requests(RequestFilter())] == ["b"]
+    ui_cache.handle_request_event("MODIFIED", build_request_document("a", "Rejected"))
+    assert ui_cache.list_pending_requests() == []
     wanted = {
         RequestFilter(): "ab",
         RequestFilter(agent="KIRO"): "ab",
@@ -58,14 +60,14 @@ def test_cache_separates_pending_from_ended_requests(book):
         RequestFilter(day="2026-11-23"): "",
     }
     assert {
-        each: "".join(sorted(entry.name for entry in book.list_ended_requests(each)))
+        each: "".join(sorted(entry.name for entry in ui_cache.list_ended_requests(each)))
         for each in wanted
     } == wanted
-    book.handle_request_event("DELETED", {"metadata": {"name": "a"}})
-    assert [entry.name for entry in book.list_ended_requests(RequestFilter())] == ["b"]
+    ui_cache.handle_request_event("DELETED", {"metadata": {"name": "a"}})
+    assert [entry.name for entry in ui_cache.list_ended_requests(RequestFilter())] == ["b"]
 
 
-def test_request_to_add_a_key_that_can_approve_is_excluded_from_batch_approval(book):
+def test_request_to_add_a_key_that_can_approve_is_excluded_from_batch_approval(ui_cache):
     """A batch list has no space for the details, so reviewers must read such a registration on its
     own.
     """
@@ -83,35 +85,36 @@ def test_request_to_add_a_key_that_can_approve_is_excluded_from_batch_approval(b
             "target": Target("kube-countersign.dev", "v1alpha1", "reviewers", name),
             "change": Change(new=f"sha256:{'1' * 64}", lines=lines),
         }
-        book.handle_request_event("MODIFIED", build_request_document(name, **registration))
+        ui_cache.handle_request_event("MODIFIED", build_request_document(name, **registration))
     assert [
-        [each.name for each in group] for group in group_into_batches(book.list_pending_requests())
+        [each.name for each in group]
+        for group in group_into_batches(ui_cache.list_pending_requests())
     ] == [["dave", "erin"]]
 
 
-def test_session_cookie_expires_after_a_month_or_when_the_passkey_is_replaced(book):
+def test_session_cookie_expires_after_a_month_or_when_the_passkey_is_replaced(ui_cache):
     at = render_time(NOW)
     answer = PasskeyAssertion(*PHONE.build_webauthn_assertion(build_sign_in_challenge(HOST, at)))
-    cookie = create_session_cookie(book, HOST, at, answer, NOW)
-    assert authenticate_cookie(book, HOST, cookie, NOW + HOUR) == "bob.smith"
-    assert authenticate_cookie(book, HOST, cookie.replace("bob~smith", "carol"), NOW) == ""
-    assert authenticate_cookie(book, HOST, cookie, NOW + SESSION_LIFETIME + HOUR) == ""
+    cookie = create_session_cookie(ui_cache, HOST, at, answer, NOW)
+    assert authenticate_cookie(ui_cache, HOST, cookie, NOW + HOUR) == "bob.smith"
+    assert authenticate_cookie(ui_cache, HOST, cookie.replace("bob~smith", "carol"), NOW) == ""
+    assert authenticate_cookie(ui_cache, HOST, cookie, NOW + SESSION_LIFETIME + HOUR) == ""
     for broken in ("", "a.b.c.d.e", cookie[:-9], cookie.replace(at, "2026-11-22T13:00:00Z")):
-        assert authenticate_cookie(book, HOST, broken, NOW) == ""
-    book.handle_reviewer_event("MODIFIED", build_reviewer_document(until=NOW + HOUR))
-    assert authenticate_cookie(book, HOST, cookie, NOW + 2 * HOUR) == "", "the key has expired"
-    book.handle_reviewer_event(
+        assert authenticate_cookie(ui_cache, HOST, broken, NOW) == ""
+    ui_cache.handle_reviewer_event("MODIFIED", build_reviewer_document(until=NOW + HOUR))
+    assert authenticate_cookie(ui_cache, HOST, cookie, NOW + 2 * HOUR) == "", "the key has expired"
+    ui_cache.handle_reviewer_event(
         "MODIFIED", build_reviewer_document(phone=SoftwareAuthenticator("ecdsa", HOST))
     )
-    assert authenticate_cookie(book, HOST, cookie, NOW) == "", "the key was replaced"
+    assert authenticate_cookie(ui_cache, HOST, cookie, NOW) == "", "the key was replaced"
 
 
 @pytest.mark.parametrize("late", [timedelta(minutes=6), -timedelta(minutes=6)])
-def test_sign_in_with_a_stale_or_future_timestamp_is_rejected(book, late):
+def test_sign_in_with_a_stale_or_future_timestamp_is_rejected(ui_cache, late):
     at = render_time(NOW)
     assert (
         create_session_cookie(
-            book,
+            ui_cache,
             HOST,
             at,
             PasskeyAssertion(*PHONE.build_webauthn_assertion(build_sign_in_challenge(HOST, at))),
@@ -121,11 +124,13 @@ def test_sign_in_with_a_stale_or_future_timestamp_is_rejected(book, late):
     )
 
 
-def test_sign_in_verifies_only_one_passkey_however_many_are_registered(book, monkeypatch):
+def test_sign_in_verifies_only_one_passkey_however_many_are_registered(ui_cache, monkeypatch):
     """Otherwise unauthenticated clients could overload the web UI."""
     for number in range(50):
         other = build_reviewer_document(phone=SoftwareAuthenticator("ecdsa", HOST))
-        book.handle_reviewer_event("MODIFIED", {**other, "metadata": {"name": f"other-{number}"}})
+        ui_cache.handle_reviewer_event(
+            "MODIFIED", {**other, "metadata": {"name": f"other-{number}"}}
+        )
     checked = []
     monkeypatch.setattr(
         session,
@@ -140,7 +145,7 @@ def test_sign_in_verifies_only_one_passkey_however_many_are_registered(book, mon
         checked.clear()
         assert (
             create_session_cookie(
-                book,
+                ui_cache,
                 HOST,
                 at,
                 PasskeyAssertion(
@@ -161,15 +166,17 @@ def test_sign_in_verifies_only_one_passkey_however_many_are_registered(book, mon
         b"",
     ],
 )
-def test_sign_in_with_an_invalid_signature_is_rejected(book, signature):
+def test_sign_in_with_an_invalid_signature_is_rejected(ui_cache, signature):
     at = render_time(NOW)
     answer = PasskeyAssertion(*PHONE.build_webauthn_assertion(build_sign_in_challenge(HOST, at)))
-    assert create_session_cookie(book, HOST, at, answer._replace(signature=signature), NOW) == ""
+    assert (
+        create_session_cookie(ui_cache, HOST, at, answer._replace(signature=signature), NOW) == ""
+    )
 
 
-def test_approval_signature_cannot_be_used_to_sign_in(book):
+def test_approval_signature_cannot_be_used_to_sign_in(ui_cache):
     at = render_time(NOW)
     approved = PHONE.build_webauthn_assertion(
         build_sshsig_payload(build_sign_in_text(HOST, at), APPROVE)
     )
-    assert create_session_cookie(book, HOST, at, PasskeyAssertion(*approved), NOW) == ""
+    assert create_session_cookie(ui_cache, HOST, at, PasskeyAssertion(*approved), NOW) == ""

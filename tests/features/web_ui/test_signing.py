@@ -31,16 +31,16 @@ class FakeApprovalApi:
     changes to `then`, as if the operator had written it.
     """
 
-    def __init__(self, book, now, then):
-        self.book, self.now, self.then = book, now, then
-        book.handle_request_event("MODIFIED", now)
+    def __init__(self, cache, now, then):
+        self.cache, self.now, self.then = cache, now, then
+        cache.handle_request_event("MODIFIED", now)
 
     async def get(self, _path):
         return self.now
 
     async def create(self, _path, _approval):
         asyncio.get_running_loop().call_later(
-            0.15, self.book.handle_request_event, "MODIFIED", self.then
+            0.15, self.cache.handle_request_event, "MODIFIED", self.then
         )
 
 
@@ -85,7 +85,7 @@ async def test_response_shows_the_request_status_after_an_approval_or_rejection(
 
 async def submit_verdict_as_bob(cluster, verdict):
     """Submits Bob's signed verdict, and returns the message that he sees."""
-    cluster.book.handle_reviewer_event(
+    cluster.cache.handle_reviewer_event(
         "MODIFIED", build_reviewer_document(until=SystemClock().now().replace(year=2099))
     )
     touched = PasskeyAssertion(
@@ -93,7 +93,7 @@ async def submit_verdict_as_bob(cluster, verdict):
             build_webauthn_challenge_for_verdict([cluster.now], verdict)
         )
     )
-    return await ApprovalSubmitter(cluster, cluster.book, SystemClock()).submit_approvals(
+    return await ApprovalSubmitter(cluster, cluster.cache, SystemClock()).submit_approvals(
         "bob.smith", ["a"], verdict, "", touched
     )
 

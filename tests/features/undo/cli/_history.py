@@ -191,7 +191,7 @@ class HistoryCluster(FakeRetentionCluster):
     def read(self, document):
         return deepcopy(self.objects.get(self._build_object_key(document), {}))
 
-    def lose(self, name="settings", namespace="shop"):
+    def add_deleted_configmap(self, name="settings", namespace="shop"):
         """The agent deletes a person's ConfigMap."""
         made = self.create(build("ConfigMap", name, namespace, data={"a": "1"}))
         self.delete(made)

@@ -189,7 +189,7 @@ def test_deleter_of_a_webhook_is_said_to_be_unknown(cluster):
 
 def test_name_of_a_namespace_does_not_mean_a_role_of_that_name(cluster):
     role = cluster.create(build("ClusterRole", "shop", ""))
-    cluster.lose()
+    cluster.add_deleted_configmap()
     cluster.delete_cluster_object(role)
     with pytest.raises(CountersignError, match="no deletion of a namespace shop"):
         cluster.undo("shop", privileged=True)

@@ -32,7 +32,7 @@ def run(shop, monkeypatch, capsys):
 
 
 def test_undo_without_arguments_only_lists(shop, run):
-    shop.lose()
+    shop.add_deleted_configmap()
     status, said = run("undo")
     assert (status, "no deletion to restore" in said, shop.calls) == (0, True, [])
 
@@ -41,7 +41,7 @@ def test_undo_passes_its_flags_on_and_says_that_the_agent_is_active(shop, run):
     shop.create(
         build("AgentIdentity", "kiro", "", spec={"subjects": [{"kind": "User", "name": KIRO}]})
     )
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(build("ConfigMap", "new"), KIRO)
     status, said = run("undo --by kiro -n Shop --created --except cm/settings --yes")
     assert (status, shop.calls, "suspend kiro" in said) == (0, [("delete", "new")], True)
@@ -62,7 +62,7 @@ def test_discard_takes_exactly_one_target(run, line):
 
 
 def test_discard_of_a_secrets_values_keeps_its_entry_and_other_kinds(shop, run):
-    shop.lose("db")
+    shop.add_deleted_configmap("db")
     shop.delete(shop.create(build("Secret", "db")))
     shop.errors["delete", "secrets"] = FORBIDDEN
     with pytest.raises(CountersignError, match="lack that permission"):
@@ -71,7 +71,7 @@ def test_discard_of_a_secrets_values_keeps_its_entry_and_other_kinds(shop, run):
     assert (run("discard --secret shop/db --yes")[0], len(shop.list_entries())) == (0, 2)
     assert run("discard --secret shop/db --yes")[0] == 0
     assert "The history still has 2 changes" in run("discard --all --yes")[1]
-    shop.lose("plain")
+    shop.add_deleted_configmap("plain")
     with pytest.raises(CountersignError, match="The history has no Secret"):
         run("discard --secret shop/plain --yes")
 
@@ -107,7 +107,7 @@ def test_changes_lists_a_controllers_deletions_only_for_a_namespace(shop, run):
 
 
 def test_changes_warns_of_evictions_that_concern_the_selection(shop, run):
-    shop.lose()
+    shop.add_deleted_configmap()
     evicted = render_time(NOW - HOUR)
     reach = {"deletions": {"kiro": evicted}, "updates": {"codex": evicted}}
     shop.put(build("ConfigMap", "reach", STORE, data={"reach": json.dumps(reach)}))

@@ -105,7 +105,7 @@ def test_contents_of_an_absent_namespace_or_kind_are_not_tried(cluster):
 
 
 def test_quota_that_an_earlier_deletion_frees_is_not_tried(cluster):
-    cluster.lose()
+    cluster.add_deleted_configmap()
     new = create(cluster, "new", "ConfigMap", by="system:serviceaccount:agents:kiro")
 
     def count_objects(verb, _document):
@@ -118,7 +118,7 @@ def test_quota_that_an_earlier_deletion_frees_is_not_tried(cluster):
 
 
 def test_quota_is_not_excused_by_a_step_on_another_kind(cluster):
-    cluster.lose()
+    cluster.add_deleted_configmap()
     cluster.update(create(cluster, "key"), data={"a": "bmV3"})
     cluster.errors["create", "/shop/configmaps"] = QUOTA
     assert forecast_and_run(cluster)[0] == 1

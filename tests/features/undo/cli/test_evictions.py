@@ -49,7 +49,7 @@ def test_filter_of_which_no_entry_is_left(cluster, pool, key, choice, status):
 
 
 def test_agent_that_is_selected_by_its_username(cluster):
-    cluster.lose()
+    cluster.add_deleted_configmap()
     evict(cluster, "namespaces", "shop/kiro")
     assert cluster.undo(by=KIRO, namespace="shop") == 1
 

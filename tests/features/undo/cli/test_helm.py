@@ -193,7 +193,7 @@ REAL = build_helm_revision(2, "deployed")
     ],
 )
 def test_object_with_only_the_name_of_a_record_is_an_ordinary_object(shop, imitation):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(imitation, KIRO)
     shop.create(EXTRA, KIRO)
     assert (shop.undo(), shop.calls) == (0, [("create", "settings")])

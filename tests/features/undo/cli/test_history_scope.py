@@ -38,7 +38,7 @@ def reads(shop, monkeypatch):
 
     monkeypatch.setattr(shop, "send_raw_request", send_and_note)
     shop.add_namespace("bank")
-    shop.lose("theirs", "bank")
+    shop.add_deleted_configmap("theirs", "bank")
     return seen
 
 
@@ -65,9 +65,9 @@ def test_question_outside_the_scope_is_an_error(shop, read, asked):
 
 def test_later_reads_leave_a_history_as_it_is(shop, reads):
     reader = HistoryReader(shop)
-    shop.lose("first")
+    shop.add_deleted_configmap("first")
     history = reader.read(SHOP)
-    shop.lose("second")
+    shop.add_deleted_configmap("second")
     both = build_scope(["shop", "bank"])
     wider = reader.widen(history, both)
     fresh = reader.refresh(wider, SHOP)
@@ -117,7 +117,7 @@ def test_list_and_changes_read_no_entries_that_they_cannot_show(shop, reads):
 
 def test_filter_with_a_time_reads_earlier_entries_only_where_it_matches(shop, reads):
     since = shop.now()
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     assert (shop.undo(since=since), bool(shop.read(lost))) == (0, True)
     recent, whole, cluster_scoped = [selector for selector in reads if selector != WRITE]
     assert "/second>" in recent
@@ -162,7 +162,7 @@ def test_need_that_goes_during_the_undo_in_an_unread_namespace_is_named(shop):
     "arguments", [{}, {"since": NOW}, {**PRUNE, "by": "", "all_deletions": True}]
 )
 def test_history_that_may_not_be_read_is_an_error_and_not_empty(shop, arguments):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.errors["get", f"{STORE}/configmaps"] = FORBIDDEN
     with pytest.raises(CountersignError, match="Forbidden"):
         shop.undo(**arguments)

@@ -11,7 +11,7 @@ WEB = build("Deployment", "web")
 
 def uninstall(shop):
     """Deletes a ConfigMap without approval, and a Deployment with it."""
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     record = shop.approve_deletion(shop.create(WEB))
     shop.delete(WEB)
     return lost, record
@@ -47,7 +47,7 @@ def test_undo_of_a_name_without_changes_gives_no_advice_on_other_namespaces(shop
 
 def test_undo_of_a_namespace_that_the_agent_created_names_the_command_for_its_contents(shop):
     shop.add_namespace("preview", KIRO)
-    shop.lose(namespace="preview")
+    shop.add_deleted_configmap(namespace="preview")
     assert (shop.undo("preview"), shop.calls) == (0, [])
     assert "undo -n preview" in shop.shown
 
@@ -63,8 +63,8 @@ def test_undo_of_one_deletion_names_what_is_still_missing(shop):
 
 def test_discard_deletes_all_entries_of_a_namespace_after_its_name_is_typed(shop):
     shop.add_namespace("other")
-    shop.lose(namespace="other")
-    shop.lose()
+    shop.add_deleted_configmap(namespace="other")
+    shop.add_deleted_configmap()
     shop.delete(shop.create(build("Secret", "db")))
     with pytest.raises(CountersignError, match="Nothing was changed"):
         shop.discard("shop", answers=["y"])
@@ -77,7 +77,7 @@ def test_discard_deletes_all_entries_of_a_namespace_after_its_name_is_typed(shop
 
 
 def test_discard_of_a_deleted_namespace_includes_its_earlier_entries(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     namespace = shop.read(build("Namespace", "shop", ""))
     record = shop.approve_deletion(namespace)
     shop.delete(namespace)
@@ -106,7 +106,7 @@ def test_discard_keeps_other_deletions_restorable_and_names_their_command(shop):
 
 
 def test_discard_ignores_an_approval_that_was_not_used(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.approve_deletion(shop.create(WEB))
     assert (shop.discard("shop"), shop.list_entries(), "Still retained" in shop.shown) == (
         0,
@@ -116,14 +116,14 @@ def test_discard_ignores_an_approval_that_was_not_used(shop):
 
 
 def test_discard_prefers_a_cluster_scoped_object_to_a_namespace_of_the_same_name(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.update(shop.create(build("Node", "shop", "")), spec={"unschedulable": True})
     assert (shop.discard("shop"), list_recorded_namespaces(shop)) == (0, ["shop"])
 
 
 def test_discard_of_one_object_keeps_the_rest_of_its_namespace(shop):
-    shop.lose("one")
-    shop.lose("two")
+    shop.add_deleted_configmap("one")
+    shop.add_deleted_configmap("two")
     assert (shop.discard("shop/one"), len(shop.list_entries())) == (0, 1)
     with pytest.raises(CountersignError, match="No recorded change"):
         shop.discard("other")

@@ -32,7 +32,7 @@ def build_quota_denial(used, limit):
 @pytest.fixture
 def newer(shop):
     """A person's immutable ConfigMap, with the name of one that the agent has deleted."""
-    made = shop.create(shop.lose() | {"data": {"a": "2"}})
+    made = shop.create(shop.add_deleted_configmap() | {"data": {"a": "2"}})
 
     def keep_immutable(document):
         if get_uid(document) == get_uid(made):
@@ -230,7 +230,7 @@ def test_ctrl_c_starts_no_new_deletion(shop, press_ctrl_c):
 
 @pytest.mark.parametrize("goes_on", [True, False])
 def test_interrupted_restore_can_be_continued_or_reversed(shop, press_ctrl_c, goes_on):
-    lost = [shop.lose(f"lost-{number}") for number in range(40)]
+    lost = [shop.add_deleted_configmap(f"lost-{number}") for number in range(40)]
     shop.meanwhile = press_ctrl_c
     with pytest.raises(KeyboardInterrupt):
         shop.undo()
@@ -285,7 +285,7 @@ def test_second_ctrl_c_exits_at_once_and_names_what_is_deleted(
 
 
 def test_dry_run_asks_nothing_and_writes_nothing(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     before = dict(shop.objects)
     assert (shop.undo(dry_run=True, answers=[]), shop.objects) == (0, before)
     assert "restore   configmaps shop/settings" in shop.shown

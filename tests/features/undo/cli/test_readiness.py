@@ -172,7 +172,7 @@ def test_repeated_command_waits_again_for_a_workload_that_returned_as_a_need(
 
 def test_ready_workloads_do_not_hide_an_object_that_is_not_undone(shop, clock):
     report_status(shop, clock, lose(shop, build_workload()), READY)
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(build("ConfigMap", "settings", data={"a": "2"}))
     assert shop.undo(wait=MINUTE) == 1
     assert "Workloads ready: 1 of 1." in shop.shown
@@ -180,7 +180,7 @@ def test_ready_workloads_do_not_hide_an_object_that_is_not_undone(shop, clock):
 
 @pytest.mark.parametrize("options", [{}, {"created": True}, {"without": ["deploy/new"]}])
 def test_workload_that_undo_leaves_or_deletes_is_not_awaited(shop, options):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(build_workload(name="new"), KIRO)
     for _ in range(2):
         assert shop.undo(wait=MINUTE, **options) == 0

@@ -35,7 +35,7 @@ def find_run(shop):
 
 def test_undo_shows_its_plan_and_counts_each_outcome(shop):
     change(shop, SECRET)
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(build("ConfigMap", "new"), KIRO)
     back = shop.create(build("ConfigMap", "back", data={"a": "1"}))
     shop.update(back, data={"a": "2"})
@@ -58,7 +58,7 @@ def test_undo_shows_its_plan_and_counts_each_outcome(shop):
 
 def test_undo_is_reversed_by_its_name_and_not_by_repeating_it(shop):
     change(shop, SECRET)
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     new = shop.create(build("ConfigMap", "new"), KIRO)
     assert shop.undo(created=True) == 0
     run = find_run(shop)
@@ -94,8 +94,8 @@ def test_name_selects_the_latest_stored_change_and_a_filter_selects_all(shop):
 
 def test_name_that_exists_in_several_namespaces_needs_the_namespace(shop):
     shop.add_namespace("other")
-    shop.lose()
-    other = shop.lose(namespace="other")
+    shop.add_deleted_configmap()
+    other = shop.add_deleted_configmap(namespace="other")
     with pytest.raises(CountersignError, match="several namespaces"):
         shop.undo("cm/settings")
     assert (
@@ -106,8 +106,8 @@ def test_name_that_exists_in_several_namespaces_needs_the_namespace(shop):
 
 
 def test_excepted_object_is_left_and_a_wrong_exception_changes_nothing(shop):
-    shop.lose("one")
-    shop.lose("two")
+    shop.add_deleted_configmap("one")
+    shop.add_deleted_configmap("two")
     with pytest.raises(CountersignError, match="matches none of the selected"):
         shop.undo(without=["cm/three"])
     assert (shop.undo(without=["cm/two"]), shop.calls) == (0, [("create", "one")])
@@ -115,7 +115,7 @@ def test_excepted_object_is_left_and_a_wrong_exception_changes_nothing(shop):
 
 def test_selection_without_changes_suggests_those_that_have_some(shop):
     assert (shop.undo(), "no change by an agent" in shop.shown) == (0, True)
-    shop.lose()
+    shop.add_deleted_configmap()
     assert (shop.undo(by="kyro"), "--by kiro -n shop (1)" in shop.shown) == (0, True)
 
 
@@ -126,7 +126,7 @@ def test_undo_reads_many_objects_in_many_namespaces(shop, monkeypatch):
         shop.add_namespace(f"n{number}")
         change(shop, build("ConfigMap", "settings", f"n{number}", data={"a": "1"}))
     for number in range(101):
-        shop.lose(f"c{number}")
+        shop.add_deleted_configmap(f"c{number}")
     assert shop.undo() == 0
     assert "Applying the plan: 107 of 107 objects ..." in progress
     assert "107 restored" in shop.shown
@@ -195,7 +195,7 @@ def test_reverted_field_returns_to_its_manager(shop):
 
 
 def test_interrupted_undo_is_finished_and_can_be_reversed(shop):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     shop.errors["replace", "shop/configmaps"] = CONFLICT
     shop.undo()
     assert "but not its field managers" in shop.shown
@@ -269,14 +269,14 @@ def test_denied_write_is_reported_and_done_by_the_next_run(shop):
     [(FORBIDDEN, "do not have permission to read"), ("timeout", "cannot be read: timeout")],
 )
 def test_object_that_cannot_be_read_back_does_not_count_as_restored(shop, answer, said):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.meanwhile = lambda: shop.errors.update({("get", "shop/configmaps"): answer})
     assert (shop.undo(), said in shop.shown) == (1, True)
 
 
 @pytest.mark.parametrize(("added", "status"), [({"default": "1"}, 0), ({"a": "mutated"}, 1)])
 def test_restored_object_may_gain_defaults_but_not_differ(shop, added, status):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.mutate = lambda each: each["data"].update(added)
     assert shop.undo() == status
 

@@ -52,7 +52,7 @@ def test_later_change_by_the_same_agent_is_not_blamed_on_somebody_else(shop):
 
 
 def change_ledger(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.update(shop.create(build("Ledger", "main", spec={"a": 1})), spec={"a": 2})
 
 

@@ -98,7 +98,7 @@ def test_undo_restores_deleted_objects_of_a_namespace_that_still_exists(cluster)
 @pytest.mark.parametrize("unreadable", [set(), {"changerequests"}])
 def test_revocation_warns_if_the_user_cannot_see_whether_it_is_done(shop, unreadable):
     shop.approve_deletion(shop.get_objects_by_name("namespaces")["shop"])
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.unreadable = unreadable
     assert shop.undo() == 0
     assert ("you may not read ChangeRequests" in shop.shown) == bool(unreadable)

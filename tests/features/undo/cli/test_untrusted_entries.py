@@ -35,7 +35,7 @@ def forge_deletion(shop, document, **header):
     ],
 )
 def test_grant_is_skipped_without_consent_and_the_rest_is_restored(shop, grant, header):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     forge_deletion(shop, grant, **header)
     assert shop.undo() == 1
     assert (bool(shop.read(lost)), shop.read(grant)) == (True, {})
@@ -47,7 +47,7 @@ def test_grant_is_skipped_without_consent_and_the_rest_is_restored(shop, grant, 
 def test_privileged_namespace_is_not_created_without_consent_nor_without_its_labels(shop):
     labels = {"pod-security.kubernetes.io/enforce": "privileged"}
     namespace = shop.create(build("Namespace", "nodes", "", metadata={"labels": labels}))
-    lost = shop.lose(namespace="nodes")
+    lost = shop.add_deleted_configmap(namespace="nodes")
     shop.delete(namespace)
     assert (shop.undo(), shop.calls, "add --privileged" in shop.shown) == (1, [], True)
     assert (shop.undo(privileged=True), bool(shop.read(lost))) == (0, True)
@@ -57,7 +57,7 @@ def test_privileged_namespace_is_not_created_without_consent_nor_without_its_lab
 @pytest.mark.parametrize(("answer", "status"), [("y", 0), ("n", 1)])
 def test_second_question_decides_only_about_the_privileged_objects(shop, answer, status):
     register(shop, ACCOUNT)
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     forge_deletion(shop, build_binding())
     assert shop.undo(answers=["y", answer]) == status
     assert "shop/readers (it grants permissions)" in shop.shown
@@ -123,7 +123,7 @@ PLACE = ObjectLocation("", "v1", "configmaps", "shop", "bad")
     ],
 )
 def test_entry_with_an_invalid_header_is_named_and_ignored(shop, header):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     name = forge_deletion(shop, build("ConfigMap", "bad"), **header)
     warning = f"not valid, and are ignored: {name}."
     assert warning in shop.changes()
@@ -135,7 +135,7 @@ def test_entry_with_an_invalid_header_is_named_and_ignored(shop, header):
     ("old", "new"), [('Z","lost', '","lost'), ('"DELETE"', '"CONNECT"'), ("{", "")]
 )
 def test_entry_without_a_time_zone_or_operation_is_ignored(shop, old, new):
-    shop.lose()
+    shop.add_deleted_configmap()
     name = forge_deletion(shop, build("ConfigMap", "bad"))
     annotations = shop.objects["configmaps", STORE, name]["metadata"]["annotations"]
     header = annotations["kube-countersign.dev/change"]
@@ -163,7 +163,7 @@ def test_entry_without_a_time_zone_or_operation_is_ignored(shop, old, new):
     ],
 )
 def test_update_that_the_webhook_would_not_record_is_not_applied(shop, body):
-    shop.lose()
+    shop.add_deleted_configmap()
     target = shop.create(build("ConfigMap", "target"))
     shop.record("UPDATE", target, target, body=body, based_on="1")
     assert (shop.undo(), shop.calls) == (1, [("create", "settings")])
@@ -174,7 +174,7 @@ def test_update_that_the_webhook_would_not_record_is_not_applied(shop, body):
 
 
 def test_object_that_cannot_be_planned_is_named(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     policy = {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}
     ledger = shop.create(build("Ledger", "odd", spec={**policy, "replicas": "many"}))
     shop.update(ledger, spec={**policy, "replicas": 1})
@@ -184,7 +184,7 @@ def test_object_that_cannot_be_planned_is_named(shop):
 
 
 def test_object_whose_finalizer_never_ends_does_not_stop_the_others(shop):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     stuck = shop.create(build("ConfigMap", "stuck"))
     shop.record("DELETE", stuck, {})
     shop.update(stuck, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
@@ -193,7 +193,7 @@ def test_object_whose_finalizer_never_ends_does_not_stop_the_others(shop):
 
 
 def test_approved_deletion_that_never_ends_does_not_stop_the_others(shop):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     stuck = shop.create(build("Deployment", "stuck"))
     record = shop.approve_deletion(stuck)
     shop.record("DELETE", stuck, {})
@@ -204,7 +204,7 @@ def test_approved_deletion_that_never_ends_does_not_stop_the_others(shop):
 
 
 def test_namespace_that_cannot_be_created_does_not_stop_the_others(shop):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     forge_deletion(shop, build("ConfigMap", "bad", "nowhere"))
 
     def deny_namespaces(document):
@@ -217,7 +217,7 @@ def test_namespace_that_cannot_be_created_does_not_stop_the_others(shop):
 
 
 def test_entry_from_an_earlier_namespace_needs_consent_and_does_not_stop_the_others(shop):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     old = build("ConfigMap", "old")
     forge_deletion(shop, old, namespace_uid="earlier")
     assert (shop.undo(), bool(shop.read(lost)), shop.read(old)) == (1, True, {})
@@ -227,7 +227,7 @@ def test_entry_from_an_earlier_namespace_needs_consent_and_does_not_stop_the_oth
 
 def test_forged_pvc_cannot_take_the_retained_volume_of_another(shop):
     shop.add_retained_deletion(claims=1)
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     forge_deletion(
         shop, build("PersistentVolumeClaim", "mine", spec={"volumeName": "pv-payments-1-0"})
     )
@@ -286,7 +286,7 @@ BODIES = st.tuples(st.just("DELETE"), st.dictionaries(KEYS, VALUES, max_size=4))
 )
 def test_no_contents_of_an_entry_stop_the_others(monkeypatch, kind, exists, bodies, flags):
     shop = HistoryCluster(monkeypatch)
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     target = build(kind, "bad", spec={})
     if exists:
         shop.create(target)

@@ -28,7 +28,7 @@ def test_every_reason_has_one_row_in_its_own_order():
 
 
 def test_step_has_the_first_reason_for_which_its_object_joined(shop, monkeypatch):
-    shop.lose()
+    shop.add_deleted_configmap()
     web = shop.create(build("Deployment", "web", spec=MOUNTS_KEY))
     parts = [create(shop, name, owner=web) for name in ("approved", "recorded")]
     unrecorded = create(shop, "unrecorded", "ConfigMap")
@@ -57,7 +57,7 @@ def test_step_has_the_first_reason_for_which_its_object_joined(shop, monkeypatch
 )
 def test_failure_has_its_object_cause_and_remedy(shop, monkeypatch, dry_run, printer):
     shop.delete(shop.create(build("Deployment", "web", spec=MOUNTS_KEY)))
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(build("ConfigMap", "settings", data={"a": "newer"}))
     calls = capture(monkeypatch, printer)
     assert shop.undo(dry_run=dry_run, privileged=True) == 1
@@ -70,7 +70,7 @@ def test_failure_has_its_object_cause_and_remedy(shop, monkeypatch, dry_run, pri
 
 
 def test_last_line_after_waiting_does_not_hide_an_earlier_failure(shop):
-    shop.lose()
+    shop.add_deleted_configmap()
     shop.create(build("ConfigMap", "settings", data={"a": "newer"}))
     assert shop.undo(wait=timedelta(minutes=1)) == 1
     assert shop.shown.endswith("To save and replace it, add --replace.\n")

@@ -112,7 +112,7 @@ def test_namespace_that_is_deleted_again_is_named(shop, pruned):
 
 
 def test_object_that_is_deleted_again_is_not_called_restored(shop, pruned):
-    shop.lose()
+    shop.add_deleted_configmap()
     pruned.add("ConfigMap")
     assert shop.undo() == 1
     assert "shop/settings: something deleted it again" in shop.shown
@@ -277,7 +277,7 @@ def test_second_attempt_connects_owner_and_dependent_whichever_failed(shop, name
 
 
 def test_creation_that_was_stored_although_it_failed_is_finished(shop):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     managers = {"managedFields": [{"manager": UNDO_FIELD_MANAGER}]}
     shop.meanwhile = lambda: shop.create(
         build("ConfigMap", "settings", metadata=managers, data=lost["data"])
@@ -303,7 +303,7 @@ def test_deleted_token_stays_lost_although_its_secret_returns(shop):
 
 @pytest.mark.parametrize(("hours", "since", "status"), [(2, None, 1), (2, NOW, 0), (200, None, 0)])
 def test_changes_that_were_evicted_in_the_selected_period_are_missing(shop, hours, since, status):
-    lost = shop.lose()
+    lost = shop.add_deleted_configmap()
     reach = json.dumps({"updates": {"kiro": render_time(NOW - hours * HOUR)}})
     shop.create(build("ConfigMap", "reach", STORE, data={"reach": reach}))
     assert (shop.undo(since=since), bool(shop.read(lost))) == (status, True)
@@ -413,7 +413,7 @@ def test_exec_is_shown_without_its_arguments_and_is_not_undone(shop, capsys, sub
     assert "Warning" not in shop.changes()
     shop.changes(output_format="json")
     assert json.loads(capsys.readouterr().out)["changes"][0]["undoState"] == "Irreversible"
-    shop.lose()
+    shop.add_deleted_configmap()
     assert (shop.undo(), "cannot be undone: pods shop/db" in shop.shown) == (0, True)
     with pytest.raises(CountersignError, match="cannot be undone"):
         shop.undo(name)
