@@ -60,7 +60,8 @@ def test_credential_variables_are_detected_by_name_and_other_variables_are_not()
     ],
 )
 def test_url_with_embedded_credentials_is_detected_as_a_credential(url, is_login):
-    assert child_process.find_credential_variables({"DATABASE": url}) == ["DATABASE"] * is_login
+    expected = ["DATABASE"] if is_login else []
+    assert child_process.find_credential_variables({"DATABASE": url}) == expected
 
 
 def test_users_credential_files_within_the_agents_reach_are_listed(tmp_path, monkeypatch):

@@ -121,4 +121,4 @@ def test_volume_retained_in_advance_is_undeletable_only_where_that_would_orphan_
     volume["metadata"]["annotations"] = {LABEL_KEPT: retention.serialize()}
     volume["status"] = {"phase": phase}
     denials = collect_denials(ALL, build_delete_request(DEPLOYER, "persistentvolumes", volume))
-    assert [each.endswith("discard pv-1") for each in denials] == [True] * is_denied
+    assert [each.endswith("discard pv-1") for each in denials] == ([True] if is_denied else [])

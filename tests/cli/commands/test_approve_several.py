@@ -168,7 +168,7 @@ def test_namespace_in_use_is_listed_first_and_skipped_unless_the_reviewer_types_
     assert sign_requests(desk, typed, "y", names=tuple(desk.requests)) == (not is_named)
     assert "payments" in desk.shown.splitlines()[1]
     assert (len(list_approved_requests(desk)), live.meta.name in list_approved_requests(desk)) == (
-        11 + is_named,
+        12 if is_named else 11,
         is_named,
     )
     assert signed == ["approve-list"]

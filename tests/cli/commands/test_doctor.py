@@ -331,7 +331,8 @@ def test_doctor_warns_a_person_whose_username_counts_as_a_machine(username, is_w
     cluster = build_cluster(build_log_collector("/var/log"))
     cluster.username = username
     warnings = get_messages(collect_findings(cluster, NOW), FindingState.CHECK)
-    assert [each.partition(",")[0] for each in warnings] == [f"You are {username}"] * is_warned
+    expected = [f"You are {username}"] if is_warned else []
+    assert [each.partition(",")[0] for each in warnings] == expected
 
 
 def test_doctor_warns_about_an_environment_that_matches_no_namespace():
@@ -813,4 +814,4 @@ def test_unregistered_agent_that_may_delete_fails(subject, verb, fails):
     cluster = build_cluster(home, role, binding)
     cluster.answers[build_dry_run_arguments("agents")] = KubectlError(HELD, HELD)
     failed = get_messages(collect_findings(cluster, NOW), FindingState.FAILED)
-    assert [each.endswith(": agents/q.") for each in failed] == [True] * fails
+    assert [each.endswith(": agents/q.") for each in failed] == ([True] if fails else [])

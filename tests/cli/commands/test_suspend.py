@@ -212,7 +212,7 @@ def test_resume_gives_its_reason_to_a_pending_request(
     assert cluster.run(partial(resume_agents, reason=reason), "kiro") == 1
     assert words in cluster.shown
     stored = ("update-kiro-3f9a1c2e", "kube-countersign.dev/reason=fixed")
-    assert cluster.annotated == [stored] * is_stored
+    assert cluster.annotated == ([stored] if is_stored else [])
 
 
 def test_resume_checks_the_length_of_its_reason_first(capsys):

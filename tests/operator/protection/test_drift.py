@@ -173,10 +173,8 @@ def test_namespace_moving_to_another_environment_is_reported_only_if_that_is_wea
         protectFrom="People",
         namespaces={"exclude": ["kube-system", "shop"]},
     )
-    assert [reason for _, reason, _ in reconcile_and_list_events(operator)] == [
-        "ProtectionWeakened",
-        "LeftEnvironment",
-    ] * is_told
+    expected = ["ProtectionWeakened", "LeftEnvironment"] if is_told else []
+    assert [reason for _, reason, _ in reconcile_and_list_events(operator)] == expected
 
 
 def test_unknown_names_in_the_environments_annotation_cause_no_event(story):

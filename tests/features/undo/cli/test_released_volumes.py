@@ -145,9 +145,8 @@ def test_doctor_recommends_the_setting_beside_a_gitops_tool(account, setting, is
     findings = recommend_retaining_volumes(
         [{"spec": {"retainVolumes": setting}}], [{"metadata": {"name": account}}]
     )
-    assert ["--retain-volumes Always" in each.remedy for each in findings] == [
-        True
-    ] * is_recommended
+    expected = [True] if is_recommended else []
+    assert ["--retain-volumes Always" in each.remedy for each in findings] == expected
 
 
 @pytest.mark.parametrize(

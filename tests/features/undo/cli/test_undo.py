@@ -154,10 +154,11 @@ def test_interrupted_undo_resumes_when_run_again(cluster, writes):
     cluster.on_write = interrupt
     with pytest.raises(KeyboardInterrupt):
         run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER)
+    answers = ["y", "y"] if writes == 2 else ["y"]
     assert (
         run_undo(
             cluster,
-            cluster.build_interactive_terminal("y", *["y"] * (writes == 2)),
+            cluster.build_interactive_terminal(*answers),
             "payments",
             LATER,
         )

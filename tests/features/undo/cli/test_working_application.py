@@ -187,7 +187,7 @@ def test_replacing_pvc_takes_only_a_living_owner_of_its_old_owners_kind_and_name
     shop.create(build_claim(**owned_by(owner)))
     assert shop.undo("shop") == 1
     assert (shop.undo("shop", replace=True), shop.get_bound_pvcs()) == (0, {"db-1": "old-db-1"})
-    assert read_owners(shop, build_claim()) == [refer_to(owner)] * inherits
+    assert read_owners(shop, build_claim()) == ([refer_to(owner)] if inherits else [])
 
 
 def test_replacement_names_the_blocking_pod_and_keeps_the_owner_after_an_interruption(shop):
