@@ -248,7 +248,7 @@ def test_what_a_tool_deletes_for_an_approved_change_is_not_announced(scenario):
     shop = scenario.delete("namespaces", "shop")
     scope = ApprovedDeletionScope(frozenset({shop.uid}), "kiro", now, now + HOUR, unused=False)
     record = DeletionRecord("cr-1", shop.place, shop.uid, "kiro", now, shop.until, [], scope=scope)
-    scenario.operator.accidents._objects.records[record.name] = record
+    scenario.operator.accidents._retention_store.records[record.name] = record
     scenario.delete_pvc("shop/data", NAMESPACE_CONTROLLER)
     assert scenario.run() == []
 

@@ -43,14 +43,14 @@ class HistoryAccidentFinder:
         self,
         api: Api,
         clock: Clock,
-        objects: RetentionStore,
+        retention_store: RetentionStore,
         list_deletions: Callable[[], Sequence[HistoryEntry]],
         *,
         min_age: timedelta,
     ) -> None:
         self._api = api
         self._clock = clock
-        self._objects = objects
+        self._retention_store = retention_store
         self._list_deletions = list_deletions
         self._min_age = min_age
         # the names of the entries whose objects have survived the attempt
@@ -66,7 +66,7 @@ class HistoryAccidentFinder:
         An object is left out while it exists, or while the deletions that go with it are still
         running. All are left out if no live read is due yet. Raises CountersignError.
         """
-        self._objects.check()
+        self._retention_store.check()
         now = self._clock.now()
         attempts = self._list_last_attempts()
         asked = [
@@ -159,7 +159,7 @@ class HistoryAccidentFinder:
     def _is_covered_by_approval(self, entry: HistoryEntry) -> bool:
         """A deletion record also covers what a tool deletes because of an approved change."""
         ordinary = entry._replace(always=False)
-        return any(record.includes(ordinary) for record in self._objects.records.values())
+        return any(record.includes(ordinary) for record in self._retention_store.records.values())
 
 
 def _get_key(entry: HistoryEntry) -> str:
