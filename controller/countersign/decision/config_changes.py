@@ -64,7 +64,8 @@ def find_approval_needed_for_config_change(
 ) -> ConfigApprovalRequirement:
     """Returns the approval that a change to one of our custom resources requires.
 
-    `old` and `new` are the parsed objects.
+    `old` and `new` are the parsed objects: `old` is None for a creation, and `new` for a deletion.
+    A change that no case below covers cannot be approved.
     """
     match old, new:
         case (ProtectedEnvironment() as before, None) if change.kind == ENVIRONMENTS:
@@ -75,32 +76,7 @@ def find_approval_needed_for_config_change(
         case (ProtectedEnvironment() as before, ProtectedEnvironment() as after) if (
             change.kind == ENVIRONMENTS
         ):
-            weaker = weakening.list_changes_weakening_environment(before, after)
-            if weakening.LOCKDOWN_LIFTED in weaker:
-                # Lifting a lockdown of agents always needs a second human, even for an exempt
-                # requester and in Audit mode, because the lockdown stays lifted when enforcement
-                # begins.
-                return ConfigApprovalRequirement(
-                    ApplicableEnvironments(
-                        _force_enforce_mode(_list_all_environments(snapshot)), ()
-                    ),
-                    weaker,
-                )
-            if not weaker:
-                return _NO_APPROVAL_NEEDED
-            applicable = select_applicable_environments(
-                _list_all_environments(snapshot)
-                if _adds_exception_to_default_environment(before, after)
-                else (before,),
-                who,
-                user,
-            )
-            if not applicable.environments:
-                others = weakening.find_namespaces_covered_elsewhere(
-                    before, after, snapshot.environments.values(), snapshot.namespaces
-                )
-                weaker = weakening.list_changes_weakening_environment(before, after, others)
-            return ConfigApprovalRequirement(applicable, weaker)
+            return _find_approval_needed_for_environment_update(before, after, who, user, snapshot)
         case (None, ProtectedEnvironment() as after) if (
             change.operation is Operation.CREATE
             and _adds_exception_to_default_environment(None, after)
@@ -115,14 +91,12 @@ def find_approval_needed_for_config_change(
                 ("an agent is unregistered",),
             )
         case (AgentIdentity() as before, AgentIdentity() as after) if change.kind == IDENTITIES:
-            weaker = weakening.list_changes_weakening_agent_identity(before, after)
-            return (
-                ConfigApprovalRequirement(
-                    select_applicable_environments(_list_all_environments(snapshot), who, user),
-                    weaker,
-                )
-                if weaker
-                else _NO_APPROVAL_NEEDED
+            weakenings = weakening.list_changes_weakening_agent_identity(before, after)
+            if not weakenings:
+                return _NO_APPROVAL_NEEDED
+            return ConfigApprovalRequirement(
+                select_applicable_environments(_list_all_environments(snapshot), who, user),
+                weakenings,
             )
         case (Reviewer() | None as before, Reviewer() as after) if change.kind == REVIEWERS:
             return _find_approval_needed_for_reviewer_change(
@@ -138,6 +112,42 @@ def find_approval_needed_for_config_change(
             return _NO_APPROVAL_NEEDED
         case _:
             return ConfigApprovalRequirement(ApplicableEnvironments((), ()), unapprovable=True)
+
+
+def _find_approval_needed_for_environment_update(
+    old: ProtectedEnvironment,
+    new: ProtectedEnvironment,
+    who: Actor,
+    user: UserInfo,
+    snapshot: Snapshot,
+) -> ConfigApprovalRequirement:
+    """An update needs approval only if it weakens the environment.
+
+    The environment's own rules from before the update apply. Two updates affect every environment,
+    so the rules of all apply: lifting a lockdown, and adding somebody to `default.spec.except`.
+    """
+    weakenings = weakening.list_changes_weakening_environment(old, new)
+    if not weakenings:
+        return _NO_APPROVAL_NEEDED
+    if weakening.LOCKDOWN_LIFTED in weakenings:
+        # Lifting a lockdown of agents always needs a second human, even for an exempt requester and
+        # in Audit mode, because the lockdown stays lifted when enforcement begins.
+        enforcing = _force_enforce_mode(_list_all_environments(snapshot))
+        return ConfigApprovalRequirement(ApplicableEnvironments(enforcing, excepted=()), weakenings)
+
+    if _adds_exception_to_default_environment(old, new):
+        affected = _list_all_environments(snapshot)
+    else:
+        affected = (old,)
+    applicable = select_applicable_environments(affected, who, user)
+    if not applicable.environments:
+        # This requester needs no approval, so the phrases only serve as a warning. Leave out the
+        # newly excluded namespaces that another environment still protects.
+        still_protected = weakening.find_namespaces_covered_elsewhere(
+            old, new, snapshot.environments.values(), snapshot.namespaces
+        )
+        weakenings = weakening.list_changes_weakening_environment(old, new, still_protected)
+    return ConfigApprovalRequirement(applicable, weakenings)
 
 
 def _list_all_environments(snapshot: Snapshot) -> Environments:

@@ -6,7 +6,7 @@ Each error is a sentence that says what to change. A problem that may disappear 
 warning.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
@@ -141,52 +141,79 @@ def validate_environment(
     new_reviewers_need_approval: bool,
     now: datetime,
 ) -> ValidationFindings:
-    errors: list[str] = []
-    warnings: list[str] = []
-    people = list_available_approvers(new_environment, snapshot, now)
-    if new_environment.approvals.required >= len(people):
-        # If every Reviewer has to approve, nobody could ever register another Reviewer, because
-        # whoever requests that cannot approve their own request.
-        is_stuck = new_environment.approvals.required > len(people) or len(people) == len(
-            snapshot.reviewers
-        )
-        who = "hardware key" if new_environment.approvals.hardware_keys_only else "Reviewer"
-        (errors if new_reviewers_need_approval and is_stuck else warnings).append(
-            f"spec.approvals.required is {new_environment.approvals.required}, and the number of eligible reviewers is {len(people)}{' (' + ', '.join(people) + ')' if people else ''}. "
-            f"There must be one more than required, because nobody may approve their own request or their own agent's. Register another {who} first, or require fewer approvals."
-        )
-    errors.extend(
-        f"spec.except names {format_subject(exception)}, which is an agent. Agents cannot be exempted. Remove it from the list."
-        for exception in new_environment.exceptions
-        for identity in snapshot.identities.values()
-        if any(_exception_overlaps_subject(exception, subject) for subject in identity.subjects)
+    """Validates a ProtectedEnvironment that is being created or updated.
+
+    `new_reviewers_need_approval` says whether registering a Reviewer requires approval by now
+    (decision/registration.py).
+    """
+    quorum_findings = _validate_required_approvals(
+        new_environment, snapshot, now, new_reviewers_need_approval=new_reviewers_need_approval
     )
-    errors.extend(
-        _find_invisible_character_errors(
-            name
-            for exception in new_environment.exceptions
-            for name in _list_subject_names(exception)
-        )
+    errors = [
+        *quorum_findings.errors,
+        *_validate_exceptions(new_environment.exceptions, snapshot),
+        *_validate_selector(new_environment.selector),
+    ]
+    creates_default = (
+        new_environment.meta.name == DEFAULT_ENVIRONMENT and snapshot.default_environment is None
     )
-    errors.extend(_validate_selector(new_environment.selector))
-    if (
-        new_environment.meta.name == DEFAULT_ENVIRONMENT
-        and snapshot.default_environment is None
-        and new_environment.registration is not Registration.CLOSED
-    ):
+    if creates_default and new_environment.registration is not Registration.CLOSED:
         errors.extend(_reject_reopening_unapproved_reviewer_signup(snapshot))
-    errors.extend(
-        f"spec.resources names {kind}, which is already protected. Remove it from the list."
-        for kind in new_environment.resources
+    errors.extend(_validate_resources(new_environment))
+    return ValidationFindings(tuple(errors), quorum_findings.warnings)
+
+
+def _validate_required_approvals(
+    environment: ProtectedEnvironment,
+    snapshot: Snapshot,
+    now: datetime,
+    *,
+    new_reviewers_need_approval: bool,
+) -> ValidationFindings:
+    """Checks that more reviewers can approve than the environment requires.
+
+    Too few is an error if nobody could register another Reviewer afterwards, and else a warning.
+    """
+    approvers = list_available_approvers(environment, snapshot, now)
+    required = environment.approvals.required
+    if len(approvers) > required:
+        return NO_FINDINGS
+
+    names = f" ({', '.join(approvers)})" if approvers else ""
+    what_to_register = "hardware key" if environment.approvals.hardware_keys_only else "Reviewer"
+    message = (
+        f"spec.approvals.required is {required}, and the number of eligible reviewers is {len(approvers)}{names}. "
+        f"There must be one more than required, because nobody may approve their own request or their own agent's. Register another {what_to_register} first, or require fewer approvals."
+    )
+    # If every Reviewer has to approve, nobody could ever register another Reviewer, because
+    # whoever requests that cannot approve their own request.
+    is_stuck = len(approvers) < required or len(approvers) == len(snapshot.reviewers)
+    if new_reviewers_need_approval and is_stuck:
+        return ValidationFindings(errors=(message,))
+    return ValidationFindings(warnings=(message,))
+
+
+def _validate_exceptions(exceptions: Sequence[Subject], snapshot: Snapshot) -> Iterator[str]:
+    """Yields the errors in `spec.except`: agents, and names with invisible characters."""
+    for exception in exceptions:
+        for identity in snapshot.identities.values():
+            if any(
+                _exception_overlaps_subject(exception, subject) for subject in identity.subjects
+            ):
+                yield f"spec.except names {format_subject(exception)}, which is an agent. Agents cannot be exempted. Remove it from the list."
+    for exception in exceptions:
+        yield from _find_invisible_character_errors(_list_subject_names(exception))
+
+
+def _validate_resources(environment: ProtectedEnvironment) -> Iterator[str]:
+    """Yields the errors in `spec.resources`."""
+    for kind in environment.resources:
         # Flux and Argo CD kinds are protected anyway, but may be listed, because existing
         # ProtectedEnvironments list them.
-        if kind in DATA_KINDS - GITOPS_KINDS or kind.group == GROUP
-    )
-    if new_environment.protect_from is ProtectFrom.EVERYONE and _PODS in new_environment.resources:
-        errors.append(
-            "spec.resources names pods under protectFrom: Everyone. Kubelets could then never finish deleting a pod. Remove pods from the list, or set protectFrom: People."
-        )
-    return ValidationFindings(tuple(errors), tuple(warnings))
+        if kind in DATA_KINDS - GITOPS_KINDS or kind.group == GROUP:
+            yield f"spec.resources names {kind}, which is already protected. Remove it from the list."
+    if environment.protect_from is ProtectFrom.EVERYONE and _PODS in environment.resources:
+        yield "spec.resources names pods under protectFrom: Everyone. Kubelets could then never finish deleting a pod. Remove pods from the list, or set protectFrom: People."
 
 
 def list_available_approvers(

@@ -52,6 +52,10 @@ def find_environments_for_deletion(
 ) -> Environments:
     """The environments that cover a deletion by this requester.
 
+    A namespace is covered by the environments that select it. An object in a namespace is covered
+    by all of those if its deletion destroys data, and otherwise by those that protect its kind.
+    The ConfigMaps that store data for `undo` have a rule of their own when a person deletes them.
+
     `losses` are the target's, or None if they were not counted. Raises UnknownNamespaceError, a
     CannotDecideError, if the snapshot lacks the namespace that contains the target.
     """
@@ -63,35 +67,46 @@ def find_environments_for_deletion(
         return _find_environments_for_undo_data(deletion, snapshot)
 
     # Every environment protects data. Each one chooses which other kinds it protects.
-    kinds = {kind}  # of the target, and of the workloads that are deleted with it
+    deleted_kinds = {kind}
     if losses is not None:
-        kinds.update(each.kind for each in losses.workloads)
-    destroys_data = not kinds.isdisjoint(DATA_KINDS) or _may_destroy_volumes(losses)
-    stops_workloads = not kinds.isdisjoint(RUNNING_KINDS)
+        deleted_kinds.update(workload.kind for workload in losses.workloads)
+    destroys_data = not deleted_kinds.isdisjoint(DATA_KINDS) or _may_destroy_volumes(losses)
+    stops_workloads = not deleted_kinds.isdisjoint(RUNNING_KINDS)
     if kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(who, Agent):
         stops_workloads = True  # Workloads may depend on a node, or on a class like StorageClass.
 
     def protects_kind(environment: ProtectedEnvironment) -> bool:
-        if not kinds.isdisjoint(environment.resources):
+        if not deleted_kinds.isdisjoint(environment.resources):
             return True
         return stops_workloads and are_workloads_protected(environment, who, profile)
 
     if target.namespace:
         covering = _find_namespace_environments(deletion.protecting_namespace, snapshot)
-        return tuple(each for each in covering if destroys_data or protects_kind(each))
+        if destroys_data:
+            return covering
+        return tuple(filter(protects_kind, covering))
 
-    # The target is cluster-scoped.
+    # The target is cluster-scoped, so any environment may protect its kind.
     if kind == CRDS:
         return _find_environments_for_crd(target.name, snapshot)
     if not destroys_data:
-        return tuple(each for each in snapshot.environments.values() if protects_kind(each))
-    affected = _find_namespaces_losing_data(deletion, losses, snapshot)
-    found = []
-    for environment in snapshot.environments.values():
-        covers = (environment.covers_namespace(each.meta.name, each.labels) for each in affected)
-        if protects_kind(environment) or any(covers):
-            found.append(environment)
-    return _add_default_environment(tuple(found), snapshot)
+        return tuple(filter(protects_kind, snapshot.environments.values()))
+
+    # Data is also protected by `default`, and by the environments of the namespaces that lose it.
+    losing_data = _find_namespaces_losing_data(deletion, losses, snapshot)
+    found = tuple(
+        environment
+        for environment in snapshot.environments.values()
+        if protects_kind(environment) or _covers_any_namespace(environment, losing_data)
+    )
+    return _add_default_environment(found, snapshot)
+
+
+def _covers_any_namespace(environment: ProtectedEnvironment, namespaces: list[Namespace]) -> bool:
+    return any(
+        environment.covers_namespace(namespace.meta.name, namespace.labels)
+        for namespace in namespaces
+    )
 
 
 def _may_destroy_volumes(losses: Losses | None) -> bool:

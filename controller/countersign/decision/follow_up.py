@@ -20,7 +20,7 @@ from countersign.decision.open_requests import (
     find_current_environments,
 )
 from countersign.decision.queues import build_requester_queue_key
-from countersign.decision.quorum import RequestPhase, evaluate_change_request
+from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
@@ -54,46 +54,68 @@ def find_namespaces_blocked_after_denial(
 ) -> Mapping[str, FollowUpBlock]:
     """The agent's follow-up blocks by namespace, for all namespaces or just `only_namespace`.
 
-    An approved deletion of a namespace covers everything in it, so it lifts the block.
+    If several change requests block a namespace, the one that expires first is returned. An
+    approved deletion of a namespace covers everything in it, so it lifts the block.
     """
-    found: dict[str, FollowUpBlock] = {}
-    signed_away = set()
-    for request in snapshot.queues.list_unexpired(
-        build_requester_queue_key(agent.key), now - _BLOCK_DURATION
-    ):
-        is_namespace = request.target.kind == NAMESPACES
-        home = request.target.name if is_namespace else request.target.namespace
-        is_own = request.requester.agents and request.requester.username == agent.username
-        if (
-            not is_own
-            or only_namespace not in ("", home)
-            or (home in found and not is_namespace)
-            or not _is_request_still_relevant(home, request, snapshot)
-        ):
+    blocks: dict[str, FollowUpBlock] = {}
+    approved_for_deletion: set[str] = set()
+    # A block can outlast its change request, so include the requests that have recently expired.
+    queue = build_requester_queue_key(agent.key)
+    for request in snapshot.queues.list_unexpired(queue, now - _BLOCK_DURATION):
+        targets_namespace = request.target.kind == NAMESPACES
+        namespace = request.target.name if targets_namespace else request.target.namespace
+        if not _is_requested_by(request, agent):
             continue
-        state = evaluate_change_request(
-            request,
-            snapshot,
-            now,
-            environments=find_current_environments(request, snapshot),
-        )
-        if (
-            state.phase is RequestPhase.USABLE
-            and is_namespace
-            and request.operation == Operation.DELETE
-        ):
-            signed_away.add(home)
-        elif state.phase is RequestPhase.PENDING and not request.expiry_reason:
-            found.setdefault(home, FollowUpBlock(request))
-        elif (rejection := state.tally.rejection) or request.withdrawn_by == agent.username:
-            until = (
-                (rejection.meta.created if rejection else request.expired_at) or now
-            ) + _BLOCK_DURATION
-            if now < until and not _is_superseded_by_newer_request(request, snapshot):
-                found.setdefault(
-                    home, FollowUpBlock(request, until, rejected=rejection is not None)
-                )
-    return {home: closed for home, closed in found.items() if home not in signed_away}
+        if only_namespace and namespace != only_namespace:
+            continue
+        if namespace in blocks and not targets_namespace:
+            continue  # Only a request for the namespace itself could lift the block.
+        if not _is_request_still_relevant(namespace, request, snapshot):
+            continue
+
+        environments = find_current_environments(request, snapshot)
+        state = evaluate_change_request(request, snapshot, now, environments=environments)
+        deletes_namespace = targets_namespace and request.operation == Operation.DELETE
+        if deletes_namespace and state.phase is RequestPhase.USABLE:
+            approved_for_deletion.add(namespace)
+        elif block := _find_block(request, state, snapshot, now):
+            blocks.setdefault(namespace, block)
+
+    for namespace in approved_for_deletion:
+        blocks.pop(namespace, None)
+    return blocks
+
+
+def _is_requested_by(request: ChangeRequest, agent: Agent) -> bool:
+    """Whether an agent made the request, under this agent's username.
+
+    The requester's key does not prove that: all usernames that one glob matches can share a key.
+    """
+    return bool(request.requester.agents) and request.requester.username == agent.username
+
+
+def _find_block(
+    request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime
+) -> FollowUpBlock | None:
+    """The block that an agent's change request causes now, if any.
+
+    A request blocks while it is pending. If a reviewer rejects it or the agent withdraws it, it
+    blocks for `_BLOCK_DURATION` more, unless the same act has a newer round.
+    """
+    if state.phase is RequestPhase.PENDING and not request.expiry_reason:
+        return FollowUpBlock(request)
+
+    rejection = state.tally.rejection
+    if rejection is not None:
+        ended_at = rejection.meta.created
+    elif request.withdrawn_by == request.requester.username:
+        ended_at = request.expired_at  # None until the operator has written the status
+    else:
+        return None
+    until = (ended_at or now) + _BLOCK_DURATION
+    if now >= until or _is_superseded_by_newer_request(request, snapshot):
+        return None
+    return FollowUpBlock(request, until, rejected=rejection is not None)
 
 
 def _is_request_still_relevant(
@@ -126,35 +148,33 @@ def get_destructive_verb(request: Request) -> str:
     Examples are "delete" and "cordon". Returns "" for ordinary rollouts and fixes.
     """
     old = request.old_object
-    if (
-        old is None
-        or _is_helm_release_record_or_hook(old)
-        or get_string(old, "metadata", "deletionTimestamp")
-    ):
+    if old is None or _is_helm_release_record_or_hook(old):
         return ""
+    if get_string(old, "metadata", "deletionTimestamp"):
+        return ""  # The object is being deleted already.
     if request.operation is Operation.DELETE:
         return "delete"
-    before, after = get_mapping(old, "spec"), get_mapping(request.object, "spec")
+
+    old_spec = get_mapping(old, "spec")
+    new_spec = get_mapping(request.object, "spec")
     match str(request.kind):
         case "nodes":
-            return (
-                "cordon" if after.get("unschedulable") and not before.get("unschedulable") else ""
-            )
+            return "cordon" if _turns_on("unschedulable", old_spec, new_spec) else ""
         case "resourcequotas":
-            return (
-                "set to zero"
-                if _list_resources_with_zero_quota(after) - _list_resources_with_zero_quota(before)
-                else ""
-            )
+            zero_before = _list_resources_with_zero_quota(old_spec)
+            zero_after = _list_resources_with_zero_quota(new_spec)
+            return "set to zero" if zero_after - zero_before else ""
         case "jobs.batch" | "cronjobs.batch":
-            return "suspend" if after.get("suspend") and not before.get("suspend") else ""
-        case _:  # A Scale object omits `replicas` when it is zero
-            return (
-                "stop"
-                if before.get("replicas")
-                and after.get("replicas", 0 if request.subresource else 1) == 0
-                else ""
-            )
+            return "suspend" if _turns_on("suspend", old_spec, new_spec) else ""
+        case _:
+            # A Scale object omits `replicas` when it is zero. In a workload, the default is one.
+            default_replicas = 0 if request.subresource else 1
+            new_replicas = new_spec.get("replicas", default_replicas)
+            return "stop" if old_spec.get("replicas") and new_replicas == 0 else ""
+
+
+def _turns_on(flag: str, old_spec: JsonObject, new_spec: JsonObject) -> bool:
+    return bool(new_spec.get(flag)) and not old_spec.get(flag)
 
 
 def will_controller_not_recreate_object(request: Request) -> bool:

@@ -211,25 +211,52 @@ def _is_creator_recorded_for_kind(request: Request, context: LabellingContext) -
 def _compute_creator(
     request: Request, context: LabellingContext, *, gets_creator_label: bool
 ) -> _Creator:
-    """The correct values of the annotations `created-by` and `created-as`."""
-    new, old = request.object or {}, request.old_object or {}
-    is_namespace = request.kind == NAMESPACES
-    sent = _read_creator(new)
+    """The correct values of the annotations `created-by` and `created-as`.
+
+    `gets_creator_label` says whether an agent changes the object, or a person creates what may
+    become their own work. Such a write normally sets the agent label or the person label.
+    """
+    new = request.object or {}
+    old = request.old_object or {}
     has_label = gets_creator_label or _has_creator_label(new) or _has_creator_label(old)
-    if not (is_namespace or (has_label and _is_creator_recorded_for_kind(request, context))):
+    is_creator_tracked = request.kind == NAMESPACES or (
+        has_label and _is_creator_recorded_for_kind(request, context)
+    )
+    if not is_creator_tracked:
         # Without a Countersign label, the creator annotation has no effect, so leave it as sent
-        return sent
-    requester = ("" if context.agent else PERSON_PREFIX) + request.user.username
+        return _read_creator(new)
+
+    username = request.user.username
+    requester = username if context.agent else PERSON_PREFIX + username
     if request.operation is Operation.UPDATE:
         return _compute_creator_after_update(request, requester, context)
+    return _compute_creator_of_new_object(
+        request, requester, context, gets_creator_label=gets_creator_label
+    )
+
+
+def _compute_creator_of_new_object(
+    request: Request, requester: str, context: LabellingContext, *, gets_creator_label: bool
+) -> _Creator:
+    """The requester is the creator of what an agent creates, and of what gets a creator label.
+
+    On other objects, and on the kinds that get none of our annotations, a `created-by` is removed
+    if it could pass for one that we wrote. `requester` is the requester's value of `created-by`.
+    """
+    new = request.object or {}
+    sent = _read_creator(new)
+    is_namespace = request.kind == NAMESPACES
     is_exempt = request.kind in context.unlabelled_kinds
     if (context.agent or gets_creator_label) and not is_exempt:
         if is_namespace:
             return sent._replace(username=requester)
         return _Creator(requester, render_created_as(_get_target(request)))
-    is_true = sent.username == requester and not (is_namespace or is_exempt)
-    if is_true or _is_copy(request, new):
+
+    may_name_itself = not is_namespace and not is_exempt
+    if may_name_itself and sent.username == requester:
         return sent
+    if _is_copy(request, new):
+        return sent  # Its `created-as` names another object, so decisions ignore `created-by`.
     return sent._replace(username="")
 
 

@@ -71,7 +71,8 @@ def render_created_as(target: Target) -> str:
 def is_creator_copied(target: Target, annotations: Mapping[str, str]) -> bool:
     """Whether the creator annotation was written for another object.
 
-    An operator may copy it from a custom resource. Earlier versions wrote no `created-as`.
+    An operator may copy it from a custom resource. An annotation without `created-as`, as written
+    before that key existed, does not count as a copy.
     """
     original = annotations.get(ANNOTATION_CREATED_AS, "")
     if not original:

@@ -45,12 +45,13 @@ def list_changes_weakening_environment(
         for name in new.exclude
         if name not in old.exclude and name not in namespaces_covered_elsewhere
     ]
-    freed = [
-        str(was)
-        for was in old.protected_cloud_accounts
-        if not any(each.is_as_strict_as(was) for each in new.cloud_accounts)
+    weakened_accounts = [
+        str(old_account)
+        for old_account in old.protected_cloud_accounts
+        if not any(account.is_as_strict_as(old_account) for account in new.cloud_accounts)
     ]
     retained_always = old.retain_volumes is RetainVolumes.ALWAYS
+    # Each row has a phrase, and whether the change weakens the environment in that way.
     rules = (
         (
             "fewer namespaces may match its selector",
@@ -108,8 +109,8 @@ def list_changes_weakening_environment(
         ),
         ("fewer kinds are protected", _has_new_items(new.resources, old.resources)),
         (
-            f"the cloud account {format_truncated_list(freed, _MAX_NAMES_LISTED)} is removed, or has different settings",
-            bool(freed),
+            f"the cloud account {format_truncated_list(weakened_accounts, _MAX_NAMES_LISTED)} is removed, or has different settings",
+            bool(weakened_accounts),
         ),
         (
             "registration opens again",
