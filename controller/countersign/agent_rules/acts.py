@@ -5,7 +5,7 @@ The manual lists these acts (docs/reference/decision-rules.md, Access that revie
 Existing signatures cannot be migrated, so never change the digests that this module computes.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from countersign.agent_rules.pods import CONTAINERS, NOTES, POD, RESTARTED_AT
@@ -94,55 +94,79 @@ def extract_workload_fields_to_sign(context: RuleContext) -> tuple[Json, tuple[s
     if request.resource not in BUILT_IN_POD_KINDS.get(request.group, ()):
         spec = {"spec": get_mapping(request.object, "spec")}
         return spec, format_change_lines({}, spec)
-    pod = POD.evaluate(build_cel_variables_for_request(request))
+    signed = _extract_pod_fields_to_sign(context)
+    return signed, _format_signed_pod_fields(signed)
+
+
+def _extract_pod_fields_to_sign(context: RuleContext) -> Json:
+    """Return what decides which program a workload's pods run, and with which access.
+
+    The keys `mounts` and `annotations` are present only if the pod has any.
+    """
+    variables = build_cel_variables_for_request(context.request)
+    pod = POD.evaluate(variables)
+    containers = list(_iter_containers(pod))
     # Leave volume names out of what reviewers approve, since the API server and other webhooks give
     # random names to the volumes that they add.
-    sources = {
-        get_string(each, "name"): _drop_name_field(each) for each in get_list(pod, "volumes")
+    volumes_by_name = {
+        get_string(volume, "name"): _drop_name_field(volume) for volume in get_list(pod, "volumes")
     }
-    volumes = sorted(sources.values(), key=render_canonical_json)
-    containers = [_extract_container_fields_to_sign(each) for each in _iter_containers(pod)]
-    bound: Json = {
+    signed: Json = {
         "account": context.account,
-        "containers": containers,
-        "volumes": volumes,
+        "containers": [_extract_container_fields_to_sign(container) for container in containers],
+        "volumes": sorted(volumes_by_name.values(), key=render_canonical_json),
         "privileges": get_mapping(pod, "securityContext"),
     }
-    fields = [pair for each in containers for pair in each.items()] + [
-        ("volume", part) for each in volumes for part in _list_volume_sources(each)
+
+    # A volume mount can replace the approved program with another one.
+    mounts = [_pair_mounts_with_volumes(container, volumes_by_name) for container in containers]
+    if any(mounts):
+        signed["mounts"] = mounts
+
+    signed["environment"] = [
+        [*get_list(container, "env"), *get_list(container, "envFrom")] for container in containers
     ]
-    fields += [("securityContext", bound["privileges"])] if bound["privileges"] else []
-    mounts = [
-        [
-            [_drop_name_field(mount), sources.get(get_string(mount, "name"))]
-            for mount in get_list(each, "volumeMounts")
-        ]
-        for each in _iter_containers(pod)
-    ]
-    if any(mounts):  # a volume mount can replace the approved program with another one
-        bound["mounts"] = mounts
-        fields += [
-            ("mounts", [get_string(mount, "mountPath") for mount, _ in each])
-            for each in mounts
-            if each
-        ]
-    bound["environment"] = [
-        [*get_list(each, "env"), *get_list(each, "envFrom")] for each in _iter_containers(pod)
-    ]
-    # Show only the names of environment variables, since their values may be secret.
-    fields += [
-        ("env", [each.get("name", each) for each in given])
-        for given in bound["environment"]
-        if given
-    ]
-    if notes := {
-        key: value
-        for key, value in NOTES.evaluate(build_cel_variables_for_request(request)).items()
-        if key != RESTARTED_AT
-    }:
-        bound["annotations"] = notes
-        fields += [("annotation", {key: notes[key]}) for key in sorted(notes)]
-    return bound, format_value_lines(fields)
+
+    template_annotations = NOTES.evaluate(variables)
+    annotations = {key: value for key, value in template_annotations.items() if key != RESTARTED_AT}
+    if annotations:
+        signed["annotations"] = annotations
+    return signed
+
+
+def _pair_mounts_with_volumes(
+    container: JsonObject, volumes_by_name: Mapping[str, Json]
+) -> list[list[Json | None]]:
+    """Return `[mount, volume]` for each of the container's mounts, without the volume's name."""
+    pairs = []
+    for mount in get_list(container, "volumeMounts"):
+        volume = volumes_by_name.get(get_string(mount, "name"))
+        pairs.append([_drop_name_field(mount), volume])
+    return pairs
+
+
+def _format_signed_pod_fields(signed: Json) -> tuple[str, ...]:
+    """Return the lines that show reviewers the result of `_extract_pod_fields_to_sign`."""
+    fields: list[tuple[str, object]] = []
+    for container in signed["containers"]:
+        fields.extend(container.items())
+    for volume in signed["volumes"]:
+        fields.extend(("volume", source) for source in _list_volume_sources(volume))
+    if signed["privileges"]:
+        fields.append(("securityContext", signed["privileges"]))
+    for container_mounts in signed.get("mounts", ()):
+        if container_mounts:
+            paths = [get_string(mount, "mountPath") for mount, _ in container_mounts]
+            fields.append(("mounts", paths))
+    # Show only the names of environment variables, since their values may be secret. An entry of
+    # `envFrom` has no name, and is shown whole.
+    for container_env in signed["environment"]:
+        if container_env:
+            names = [entry.get("name", entry) for entry in container_env]
+            fields.append(("env", names))
+    for key, value in sorted(signed.get("annotations", {}).items()):
+        fields.append(("annotation", {key: value}))
+    return format_value_lines(fields)
 
 
 def pod_uses_secrets(pod: JsonObject) -> bool:

@@ -172,12 +172,12 @@ def _build_exec_entry(
         cluster_config, _PODS_ENTRY, _build_resource_rules(exec_rules), match_agents(agent_shards)
     )
     if cluster_config.older_webhooks:
-        return entry  # They evaluate `exec` at the default URL path.
+        return entry  # Pods without the agent rules' endpoint evaluate `exec` at the default path.
     return entry | _build_webhook_client_config(cluster_config)
 
 
 def _narrow_exec_rules_for_policy(exec_rules: _RulesWithOperations) -> _RulesWithOperations:
-    """The checks of `exec` that older webhooks leave to an admission policy.
+    """The checks of `exec` that a policy makes while webhook pods lack the agent rules' endpoint.
 
     A policy cannot read the pod, so it denies `exec` in each namespace that has a cloud account, or
     a ServiceAccount that is privileged elsewhere.
@@ -292,72 +292,90 @@ def _build_cloud_webhooks_for_humans(
 def _assign_agent_rules_to_webhooks(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
 ) -> dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]]:
-    """Return the agent rules of each webhook entry.
+    """Return the agent rules of each webhook entry, each with the operations that go there.
 
-    Kinds that other clients write constantly go into entries with a selector, which adds almost no
-    cost to those writes.
-
-    Kinds that hold data are written rarely, so their protection does not depend on a label.
-    Nor does that of custom resources, since an update does not label them.
+    One rule can be in several entries, since the entry depends on the kind.
     """
-    kinds = list_kinds_that_get_agent_label(cluster_config, environments)
-    listed = [
-        kind
-        for each in environments
-        for kind in each.resources
-        if "." not in kind.group or kind.group.endswith(".k8s.io")
-    ]
-    # Do not send Node status updates to the webhook, since each kubelet updates its Node's status
-    # constantly.
-    protected_kinds = [
-        row.resource for row in DELETIONS if row.resource not in SHARED_INFRASTRUCTURE_KINDS
-    ]
-    statuses = [
-        GroupResource(kind.group, f"{kind.resource}/status") for kind in (*protected_kinds, *listed)
-    ]
-    labelled = {kind for kind in kinds if kind.group in BUILT_IN_GROUPS} - set(DATA)
+    placeholders = _resolve_placeholders(cluster_config, environments)
+    has_cloud_accounts = bool(_list_protected_cloud_accounts(environments))
+    rules_by_entry: dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]] = {
+        name: [] for name in (_DATA_ENTRY, _ESCALATION_ENTRY, _CREDENTIALS_ENTRY, _PODS_ENTRY)
+    }
+    for rule in list_rules(cluster_config.deletion_triggers):
+        if rule.cloud and not has_cloud_accounts:
+            continue
+        if rule.only_unrecorded_secrets and not cluster_config.history_omits_secrets:
+            continue
+        for name, operations in _group_operations_by_entry(rule, placeholders).items():
+            rules_by_entry[name].append((rule, frozenset(operations)))
+    return rules_by_entry
+
+
+def _resolve_placeholders(
+    cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
+) -> dict[int, list[GroupResource]]:
+    """Return the kinds for which each placeholder of agent_rules/table.py stands in this cluster.
+
+    The keys are the placeholders' `id()`, because a ResourceRule that holds a list has no hash.
+    """
     protected = list_extra_protected_kinds(environments)
     if cluster_config.profile is Profile.HARDENED or protects_workloads(environments):
         protected += sorted(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS, key=str)
-    placeholders = {
-        id(LABELLED_KINDS): kinds,
+
+    # Do not send Node status updates to the webhook, since each kubelet updates its Node's status
+    # constantly.
+    with_status = [
+        row.resource for row in DELETIONS if row.resource not in SHARED_INFRASTRUCTURE_KINDS
+    ]
+    for environment in environments:
+        for kind in environment.resources:
+            is_kubernetes_group = "." not in kind.group or kind.group.endswith(".k8s.io")
+            if is_kubernetes_group:
+                with_status.append(kind)
+    statuses = [GroupResource(kind.group, f"{kind.resource}/status") for kind in with_status]
+
+    return {
+        id(LABELLED_KINDS): list_kinds_that_get_agent_label(cluster_config, environments),
         id(PROTECTED_KINDS): protected,
         id(STATUSES): statuses,
     }
 
-    def assign_operations_to_webhooks(
-        resource_rule: ResourceRule, *, in_any_namespace: bool
-    ) -> Iterator[tuple[str, _ResourceOperation]]:
-        named = [GroupResource(resource_rule.group, each) for each in resource_rule.resources]
-        for kind in placeholders.get(id(resource_rule), named):
-            name = _ESCALATION_ENTRY if kind in labelled and not in_any_namespace else _DATA_ENTRY
-            for operation in resource_rule.operations:
-                yield (
-                    name
-                    if id(resource_rule) in placeholders or in_any_namespace
-                    else _ENTRY_BY_RESOURCE.get(kind.resource, name),
-                    _ResourceOperation(kind.group, kind.resource, operation),
-                )
 
-    placed: dict[str, list[tuple[AgentRule, frozenset[_ResourceOperation]]]] = {
-        name: [] for name in (_DATA_ENTRY, _ESCALATION_ENTRY, _CREDENTIALS_ENTRY, _PODS_ENTRY)
-    }
-    has_cloud = bool(_list_protected_cloud_accounts(environments))
-    for row in list_rules(cluster_config.deletion_triggers):
-        if (row.cloud and not has_cloud) or (
-            row.only_unrecorded_secrets and not cluster_config.history_omits_secrets
-        ):
-            continue
-        found = [
-            each
-            for rule in row.on
-            for each in assign_operations_to_webhooks(
-                rule, in_any_namespace=row.only_unrecorded_secrets
-            )
-        ]
-        for name in {name for name, _ in found}:
-            placed[name].append((row, frozenset(ask for place, ask in found if place == name)))
-    return placed
+def _group_operations_by_entry(
+    rule: AgentRule, placeholders: Mapping[int, Sequence[GroupResource]]
+) -> dict[str, set[_ResourceOperation]]:
+    """Return the operations that a rule applies to, by the name of their webhook entry.
+
+    Kinds that other clients write constantly go into entries with a selector, which adds almost no
+    cost to those writes. `_ESCALATION_ENTRY` selects by the agent label if a policy sets it, and
+    `_CREDENTIALS_ENTRY` by namespace. `_DATA_ENTRY` has no selector.
+
+    Kinds that hold data are written rarely, so their protection does not depend on a label.
+    Nor does that of custom resources, since an update does not label them.
+    """
+    labelled = placeholders[id(LABELLED_KINDS)]
+    selected_by_label = {kind for kind in labelled if kind.group in BUILT_IN_GROUPS} - set(DATA)
+    operations_by_entry: dict[str, set[_ResourceOperation]] = {}
+    for resource_rule in rule.on:
+        is_placeholder = id(resource_rule) in placeholders
+        if is_placeholder:
+            kinds = placeholders[id(resource_rule)]
+        else:
+            kinds = [GroupResource(resource_rule.group, name) for name in resource_rule.resources]
+
+        for kind in kinds:
+            if rule.only_unrecorded_secrets:
+                entry = _DATA_ENTRY  # This rule must see the Secrets of every namespace.
+            elif not is_placeholder and kind.resource in _ENTRY_BY_RESOURCE:
+                entry = _ENTRY_BY_RESOURCE[kind.resource]
+            elif kind in selected_by_label:
+                entry = _ESCALATION_ENTRY
+            else:
+                entry = _DATA_ENTRY
+            for verb in resource_rule.operations:
+                operation = _ResourceOperation(kind.group, kind.resource, verb)
+                operations_by_entry.setdefault(entry, set()).add(operation)
+    return operations_by_entry
 
 
 def _split_rules_for_gardener(
@@ -436,8 +454,8 @@ def _build_fallback_admission_policy(
 ) -> list[AdmissionObject]:
     """Build the admission policy that enforces these rules without the webhook.
 
-    Earlier versions use the same policy name, so their operator has permission to update it after a
-    rollback.
+    Releases whose webhook lacks the agent rules enforce them in a policy of the same name. So after
+    a rollback to such a release, its operator has permission to update this policy.
     """
     checks = [
         build_validation(
