@@ -218,13 +218,17 @@ def list_username_patterns(identity: AgentIdentity) -> tuple[str, ...]:
 
 def _build_username_pattern(subject: Subject) -> tuple[str, str]:
     """The namespace of the subject's ServiceAccounts, if any, and its username or glob."""
-    is_group = subject.kind is SubjectKind.GROUP
-    of_accounts = is_group and subject.name.startswith(_ACCOUNT_GROUP_PREFIX)
-    namespace = (
-        subject.name.removeprefix(_ACCOUNT_GROUP_PREFIX) if of_accounts else subject.namespace
-    )
-    name = "*" if of_accounts else "countersign-posture" if is_group else subject.name
-    return namespace, f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}" if namespace else name
+    namespace = subject.namespace
+    if subject.kind is not SubjectKind.GROUP:
+        name = subject.name
+    elif subject.name.startswith(_ACCOUNT_GROUP_PREFIX):
+        namespace = subject.name.removeprefix(_ACCOUNT_GROUP_PREFIX)
+        name = "*"
+    else:
+        name = "countersign-posture"  # The group's members are unknown, so this stands for one.
+    if namespace:
+        return namespace, f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}"
+    return "", name
 
 
 def _list_subject_users(subject: Subject, rbac: Rbac) -> Iterable[UserInfo]:
@@ -254,32 +258,48 @@ def _check_if_agent_can_use_bypass(
     installation_settings: PostureContext,
     access_review_results: Mapping[RbacRequest, bool],
 ) -> OpenBypass | None:
-    found = [
-        each
-        for right in (*bypass.permissions, *bypass.extra_permissions)
-        for each in _find_granted_scopes(right, grants)
-        if not (
-            _is_harmless_grant(*each, identity, installation_settings)
-            or _can_bind_only_read_only_roles(*each, rbac)
-        )
-    ]
-    asks = tuple(dict.fromkeys(ask for _, ask in found))
-    if found and not (
-        bypass.direct and all(access_review_results.get(ask) is False for ask in asks)
-    ):
-        return OpenBypass(
-            bypass,
-            _describe_permission_scopes([reach for reach, _ in found]),
-            tuple(dict.fromkeys(str(reach.binding) for reach, _ in found)),
-            asks,
-            tuple(sorted({reach.namespace for reach, _ in found if reach.namespace})),
-        )
-    allowed = tuple(
-        probe
-        for probe in _list_access_checks_for_bypass(bypass)
-        if bypass.direct and access_review_results.get(probe)
+    """Returns where the bypass is open to the agent, or None if it is closed.
+
+    It is open where RBAC grants one of its permissions, unless that grant is harmless. For a direct
+    bypass, SubjectAccessReviews can overrule RBAC in both directions. A request that has no result
+    in `access_review_results` changes nothing.
+    """
+    scopes: list[PermissionScope] = []
+    requests: list[RbacRequest] = []
+    for permission in (*bypass.permissions, *bypass.extra_permissions):
+        for scope, request in _find_granted_scopes(permission, grants):
+            if _is_harmless_grant(scope, request, identity, installation_settings):
+                continue
+            if _can_bind_only_read_only_roles(scope, request, rbac):
+                continue
+            scopes.append(scope)
+            requests.append(request)
+
+    is_denied_despite_rbac = bypass.direct and all(
+        access_review_results.get(request) is False for request in requests
     )
-    return OpenBypass(bypass, sentences.EVERYWHERE, access_requests=allowed) if allowed else None
+    if not scopes or is_denied_despite_rbac:
+        return _check_if_other_authorizer_opens_bypass(bypass, access_review_results)
+    return OpenBypass(
+        bypass,
+        where=_describe_permission_scopes(scopes),
+        bindings=tuple(dict.fromkeys(str(scope.binding) for scope in scopes)),
+        access_requests=tuple(dict.fromkeys(requests)),
+        namespaces=tuple(sorted({scope.namespace for scope in scopes if scope.namespace})),
+    )
+
+
+def _check_if_other_authorizer_opens_bypass(
+    bypass: Bypass, access_review_results: Mapping[RbacRequest, bool]
+) -> OpenBypass | None:
+    """Returns a direct bypass as open if a SubjectAccessReview has allowed it cluster-wide."""
+    if not bypass.direct:
+        return None
+    checks = _list_access_checks_for_bypass(bypass)
+    allowed = tuple(request for request in checks if access_review_results.get(request))
+    if not allowed:
+        return None
+    return OpenBypass(bypass, sentences.EVERYWHERE, access_requests=allowed)
 
 
 def _list_access_checks_for_bypass(bypass: Bypass) -> Iterable[RbacRequest]:

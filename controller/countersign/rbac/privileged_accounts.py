@@ -320,6 +320,15 @@ class _PrivilegedAccountSearch:
     found: dict[NamespacedName, PrivilegeReason] = field(default_factory=dict)
     namespaces: set[str] = field(default_factory=lambda: {KUBE_SYSTEM})
 
+    def visit_bindings_until_stable(self, bindings: Sequence[Binding]) -> None:
+        """Visit all bindings, and do so again whenever that has added to `namespaces`."""
+        while True:
+            count_before = len(self.namespaces)
+            for binding in bindings:
+                self.visit_binding(binding)
+            if len(self.namespaces) == count_before:
+                return
+
     def visit_binding(self, binding: Binding) -> None:
         role = self.roles.get(binding.role)
         if role is None:
@@ -385,62 +394,78 @@ def find_privileged_accounts(
 
     `cloud_namespaces` are the namespaces with a cloud account, which others could take over.
     """
+    # 1. Find the roles that grant a privileged permission. The most severe one has the rank 0.
     permissions = (*list_privileged_permissions(protected_kinds), *TAKEOVER_PERMISSIONS)
-    given = {
-        ref: role
-        for ref, rules in roles.items()
-        if (role := find_most_severe_permission_of_role(tuple(rules), permissions)) is not None
-    }
-    search = _PrivilegedAccountSearch(
-        given, agents, {right: place for place, right in reversed(list(enumerate(permissions)))}
-    )
+    ranks: dict[RbacPermission, int] = {}
+    for rank, permission in enumerate(permissions):
+        ranks.setdefault(permission, rank)
+    privileged_roles: dict[RoleRef, PrivilegedRole] = {}
+    for ref, rules in roles.items():
+        if role := find_most_severe_permission_of_role(tuple(rules), permissions):
+            privileged_roles[ref] = role
+
+    # 2. Find the ServiceAccounts that the bindings of these roles make privileged.
+    privileged_bindings = [binding for binding in bindings if binding.role in privileged_roles]
+    search = _PrivilegedAccountSearch(privileged_roles, agents, ranks)
     search.namespaces.update(cloud_namespaces)
-    relevant = [binding for binding in bindings if binding.role in given]
-    before = -1
-    while len(search.namespaces) != before:
-        before = len(search.namespaces)
-        for binding in relevant:
-            search.visit_binding(binding)
-    found = sorted(
-        search.found.values(), key=lambda reason: rank_privilege_by_severity(reason, search.order)
+    search.visit_bindings_until_stable(privileged_bindings)
+    reasons = sorted(
+        search.found.values(), key=lambda reason: rank_privilege_by_severity(reason, ranks)
     )
-    namespaces = frozenset(search.namespaces)
-    deep = frozenset(
-        {
-            KUBE_SYSTEM,
-            *(reason.account[0] for reason in found if reason.applies_beyond_own_namespace),
-        }
-    )
-    bypassing = {
-        account
-        for binding in relevant
-        if find_most_severe_permission_of_role(
-            tuple(roles[binding.role]), DIRECT_BYPASS_PERMISSIONS
-        )
-        for account in list_bound_service_accounts(binding)
-    }
+
+    # 3. Find the namespaces in which no approval lets an agent use these accounts.
+    cross_namespace = {KUBE_SYSTEM}
+    unapprovable = set(cloud_namespaces)
+    with_direct_bypass = _find_accounts_with_direct_bypass(roles, privileged_bindings)
+    for reason in reasons:
+        namespace, _ = reason.account
+        if reason.applies_beyond_own_namespace:
+            cross_namespace.add(namespace)
+        if reason.account in with_direct_bypass:
+            unapprovable.add(namespace)
+
+    cluster_roles = {ref.name: role for ref, role in privileged_roles.items() if not ref.namespace}
     return PrivilegedAccounts(
-        unapprovable_namespaces=deep
-        | {*cloud_namespaces}
-        | {namespace for namespace, _ in bypassing & search.found.keys()},
-        reasons=tuple(found),
+        reasons=tuple(reasons),
         accounts=BUILT_IN_ACCOUNTS | search.found.keys(),
-        namespaces=namespaces,
-        cross_namespace=deep,
-        cluster_wide_roles=frozenset(ref.name for ref in given if not ref.namespace),
+        namespaces=frozenset(search.namespaces),
+        cross_namespace=frozenset(cross_namespace),
+        cluster_wide_roles=frozenset(cluster_roles),
         any_namespace_roles=frozenset(
-            ref.name for ref, role in given.items() if not ref.namespace and role.in_any_namespace
+            name for name, role in cluster_roles.items() if role.in_any_namespace
         ),
-        roles=frozenset(
-            (ref.namespace, ref.name)
-            for ref, role in given.items()
-            if ref.namespace
-            and (
-                role.in_any_namespace
-                or (role.takeover and (ref.namespace in namespaces or ANY in namespaces))
-            )
-        ),
+        roles=_select_namespaced_roles(privileged_roles, search.namespaces),
+        unapprovable_namespaces=frozenset(unapprovable | cross_namespace),
     )
+
+
+def _find_accounts_with_direct_bypass(
+    roles: Mapping[RoleRef, Sequence[PolicyRule]], bindings: Iterable[Binding]
+) -> set[NamespacedName]:
+    """The ServiceAccounts to which these bindings grant one of `DIRECT_BYPASS_PERMISSIONS`."""
+    accounts: set[NamespacedName] = set()
+    for binding in bindings:
+        rules = tuple(roles[binding.role])
+        if find_most_severe_permission_of_role(rules, DIRECT_BYPASS_PERMISSIONS):
+            accounts.update(list_bound_service_accounts(binding))
+    return accounts
+
+
+def _select_namespaced_roles(
+    privileged_roles: Mapping[RoleRef, PrivilegedRole], privileged_namespaces: Collection[str]
+) -> frozenset[NamespacedName]:
+    """The Roles, without ClusterRoles, that make a ServiceAccount privileged if it is bound to one.
+
+    A Role that only allows taking over other accounts counts in `privileged_namespaces` alone.
+    """
+    selected = set()
+    for ref, role in privileged_roles.items():
+        if not ref.namespace:
+            continue
+        has_account_to_take = ref.namespace in privileged_namespaces or ANY in privileged_namespaces
+        if role.in_any_namespace or (role.takeover and has_account_to_take):
+            selected.add((ref.namespace, ref.name))
+    return frozenset(selected)
 
 
 @lru_cache(maxsize=1024)
