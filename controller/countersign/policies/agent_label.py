@@ -125,7 +125,12 @@ def build_label_policies(
     )
     # Match conditions cannot use variables, and one CEL expression holds only one shard of the
     # agent list. So with several shards, match every user.
-    agent = agent_shards[0].match_cel if len(agent_shards) == 1 else TRUE if agent_shards else FALSE
+    if len(agent_shards) > 1:
+        agent = TRUE
+    elif agent_shards:
+        agent = agent_shards[0].match_cel
+    else:
+        agent = FALSE
     variables = [
         *build_agent_identity_cel_variables("agents", agent_shards),
         build_variable("agent", "variables.agents.size() > 0"),

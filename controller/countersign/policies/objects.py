@@ -110,11 +110,15 @@ class ClusterConfig:
     agents_only: tuple[str, ...] = ()
     """Namespaces whose ServiceAccounts are all agents (policies/shards.py)."""
     older_webhooks: bool = False
-    """Whether a webhook pod of an older version, without the agent rules, may still answer."""
-    older_selectors: bool = False
-    """Whether an older version's webhook entries still select custom resources by the agent label.
+    """Whether a webhook pod without the endpoint for the agent rules may answer.
 
-    Until they are replaced, every change by an agent must get that label.
+    That happens during an upgrade from a release without that endpoint, or a rollback to one.
+    """
+    older_selectors: bool = False
+    """Whether the stored webhook configuration selects custom resources by the agent label.
+
+    This release builds no such entries, so they are left from before an upgrade. Until they are
+    replaced, every change by an agent must get that label.
     """
     may_hibernate: bool = False
     """Whether Gardener runs the cluster, and may hibernate it."""

@@ -126,42 +126,60 @@ def split_identities_into_cel_shards(
     """Fill one shard after another, the oldest AgentIdentity first.
 
     A new identity therefore changes only the last shard. It changes no shard at all if its
-    ServiceAccount is in a namespace of `agents_only` and has the identity's name.
+    ServiceAccount is in a namespace of `agents_only` and has the identity's name. An identity that
+    does not fit completely is left out completely.
     """
+    # The first shard matches the namespaces of `agents_only`, so it exists even without identities.
     builders = [_ShardBuilder()] if agents_only else []
     left_out: list[str] = []
     known_by_namespace = _find_accounts_named_after_identity(
         identities, tuple(map(_build_username_prefix, agents_only))
     )
     for identity in sorted(identities, key=_get_creation_sort_key):
-        usernames = dict.fromkeys(
-            username for subject in identity.subjects for username in get_exact_usernames(subject)
-        )
-        entries = [(username, "") for username in usernames if username not in known_by_namespace]
-        rest = [
-            build_subject_match_cel(subject, requester)
-            for subject in identity.subjects
-            if not get_exact_usernames(subject)
-        ]
-        if rest:
-            entries.append(("", join_with_or(*rest)))
-        taken = [
-            _add_username_or_condition_to_shard(builders, identity.meta.name, username, condition)
-            for username, condition in entries
-        ]
-        if not all(taken):
-            left_out.append(identity.meta.name)
+        name = identity.meta.name
+        entries = _list_shard_entries(identity, requester, known_by_namespace)
+        fits = True
+        for username, condition in entries:
+            if not _add_username_or_condition_to_shard(builders, name, username, condition):
+                fits = False
+        if not fits:
+            left_out.append(name)
+            usernames = [username for username, _ in entries]
             for builder in builders:
-                builder.remove_identity(identity.meta.name, (username for username, _ in entries))
-    prefixed = tuple(sorted(agents_only))
-    shards = (
-        AgentShard(hand.named, hand.conditions, requester, () if index else prefixed)
-        for index, hand in enumerate(builders)
-    )
-    return ShardAssignment(
-        tuple(each for each in shards if each.named or each.others or each.agents_only),
-        tuple(left_out),
-    )
+                builder.remove_identity(name, usernames)
+
+    shards = []
+    for index, builder in enumerate(builders):
+        namespaces = tuple(sorted(agents_only)) if index == 0 else ()
+        if builder.named or builder.conditions or namespaces:
+            shards.append(AgentShard(builder.named, builder.conditions, requester, namespaces))
+    return ShardAssignment(tuple(shards), tuple(left_out))
+
+
+def _list_shard_entries(
+    identity: AgentIdentity, requester: RequesterFields, known_by_namespace: Collection[str]
+) -> list[tuple[str, str]]:
+    """The entries that match an AgentIdentity, as pairs of a username and a CEL condition.
+
+    Each exact username gets an entry `(username, "")`, unless it is in `known_by_namespace`. All
+    other subjects, such as globs and groups, share one last entry `("", condition)`.
+    """
+    usernames: list[str] = []
+    conditions: list[str] = []
+    for subject in identity.subjects:
+        if exact_usernames := get_exact_usernames(subject):
+            usernames.extend(exact_usernames)
+        else:
+            conditions.append(build_subject_match_cel(subject, requester))
+
+    entries = [
+        (username, "")
+        for username in dict.fromkeys(usernames)
+        if username not in known_by_namespace
+    ]
+    if conditions:
+        entries.append(("", join_with_or(*conditions)))
+    return entries
 
 
 def _find_accounts_named_after_identity(
