@@ -3,8 +3,9 @@
 It uses the key of the annotation in api/retained_volumes.py, so a volume has only one saved reclaim
 policy, and the admission policy of every version keeps agents from writing it.
 
-It must never have the member `until`. Earlier operators restore the reclaim policy at that time.
-Without it, they take the annotation for invalid, and leave the volume on Retain.
+It must never have the member `until`. After a rollback, an operator that does not know the member
+`always` would restore the reclaim policy at that time. Without `until`, it takes the annotation for
+invalid, and leaves the volume on Retain.
 """
 
 from datetime import datetime, timedelta
@@ -23,7 +24,10 @@ from countersign.kube.document import (
 from countersign.kube.times import parse_time, render_time
 
 LABEL_VALUE: Final = "always"
-"""The value of the label. Earlier plugins select volumes by the value `true`."""
+"""The value of the label.
+
+It is not `true`, by which plugins from before `retainVolumes` select the volumes of deletions.
+"""
 
 VOLUMES_RETAINED: Final = "VolumesRetained"
 """A condition type on each environment that has `retainVolumes: Always`."""
@@ -50,7 +54,8 @@ class AdvanceRetention(NamedTuple):
     claim_copy: str = '{"labels":{}}'
     """The contents of the copies (features/undo/volumes/copies.py).
 
-    Earlier versions saved only `labels`. They read these from members of their own.
+    The labels are stored apart, in `namespaceLabels` and `claimLabels`. Releases from before
+    `namespaceCopy` and `claimCopy` write and read only those two members.
     """
     creator: str = ""
     """The PVC's creator, if the PVC may be own work."""

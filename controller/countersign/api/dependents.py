@@ -55,7 +55,7 @@ def render_dependents(dependents: Dependents) -> str:
 
 
 def parse_dependents(annotations: Mapping[str, str]) -> Dependents | None:
-    """None if the change request has no list, as when an earlier version opened it.
+    """None if the change request lacks the annotation, as when it predates lists of dependents.
 
     An unreadable line is skipped, so the approval does not cover its object.
     """

@@ -7,9 +7,9 @@ The intent distinguishes one act from another, but never removes the need for ap
 import json
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
-from typing import Final
+from typing import Any, Final
 
 from countersign.api.names import GROUP
 
@@ -47,7 +47,7 @@ class Intent:
     scope: Mapping[str, str] = field(default_factory=dict)
     """Where the plan or command applies, keyed by SCOPE_KEYS.
 
-    Older kubectl plugins do not send this.
+    Empty if the annotation has no key `scope`, as sent by plugins from before that key existed.
     """
 
     @property
@@ -59,42 +59,62 @@ class Intent:
 def parse_cloud_intent_annotation(annotation: str) -> Intent | None:
     """Parse the intent annotation.
 
-    Return None if it is malformed, or if a plan does not list its most severe actions.
+    Return None if it is malformed, or if a plan does not list its most severe actions. An empty
+    annotation is an intent with neither a plan nor a command.
     """
     try:
         document = json.loads(annotation) if annotation else {"command": ""}
     except (ValueError, RecursionError):
         return None
-    scope = document.get("scope", {}) if isinstance(document, dict) else None
-    if not isinstance(scope, dict) or not all(
-        key in SCOPE_KEYS and isinstance(value, str) and is_short_printable_line(value)
-        for key, value in scope.items()
-    ):
+    if not isinstance(document, dict):
         return None
+    scope = document.get("scope", {})
+    if not _is_valid_scope(scope):
+        return None
+
     match document:
         case {"plan": {"counts": dict(counts), "listed": list(listed), "digest": str(digest)}}:
-            if not all(
-                action in ACTIONS and type(count) is int and 0 <= count < 1 << 31
-                for action, count in counts.items()
-            ):
+            if not _is_valid_terraform_plan(counts, listed, digest):
                 return None
-            gravest = [
-                action
-                for action in LISTED_ACTIONS
-                for _ in range(min(counts.get(action, 0), MAX_LISTED_ACTIONS))
-            ][:MAX_LISTED_ACTIONS]
-            is_listed = len(listed) == len(gravest) and all(
-                map(_is_valid_terraform_plan_entry, listed, gravest)
-            )
-            return (
-                Intent(TerraformPlanSummary(counts, tuple(map(tuple, listed)), digest), scope=scope)
-                if is_listed and re.fullmatch("[0-9a-f]{64}", digest)
-                else None
-            )
+            plan = TerraformPlanSummary(counts, tuple(map(tuple, listed)), digest)
+            return Intent(plan, scope=scope)
         case {"command": str(command)} if is_short_printable_line(command):
             return Intent(command=command, scope=scope)
         case _:
             return None
+
+
+def _is_valid_scope(scope: object) -> bool:
+    if not isinstance(scope, dict):
+        return False
+    return all(
+        key in SCOPE_KEYS and isinstance(value, str) and is_short_printable_line(value)
+        for key, value in scope.items()
+    )
+
+
+def _is_valid_terraform_plan(
+    counts: Mapping[str, Any], listed: Sequence[object], digest: str
+) -> bool:
+    """Whether a plan is well-formed, and `listed` has exactly the actions that `counts` calls for.
+
+    Those are the first MAX_LISTED_ACTIONS, the most severe first. For example, the counts
+    `{"change": 2, "destroy": 1, "create": 5}` call for one `destroy` and then two `change`.
+    """
+    for action, count in counts.items():
+        # `isinstance` would accept a boolean as a count.
+        if action not in ACTIONS or type(count) is not int or not 0 <= count < 1 << 31:
+            return False
+
+    expected_actions: list[str] = []
+    for action in LISTED_ACTIONS:
+        free_lines = MAX_LISTED_ACTIONS - len(expected_actions)
+        expected_actions += [action] * min(counts.get(action, 0), free_lines)
+    if len(listed) != len(expected_actions):
+        return False
+    if not all(map(_is_valid_terraform_plan_entry, listed, expected_actions)):
+        return False
+    return re.fullmatch("[0-9a-f]{64}", digest) is not None
 
 
 def _is_valid_terraform_plan_entry(entry: object, action: str) -> bool:

@@ -107,7 +107,8 @@ LABEL_HISTORY: Final = f"{GROUP}/history"
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
 """The label that makes the history record an object before `undo --replace` replaces it.
 
-Only older plugins set it, such as that of commit b34ebe07.
+This release's plugin never sets it. The webhook still honours it for the plugins of previous
+releases, whose `undo --replace` begins by setting it to `true`.
 """
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"

@@ -2,8 +2,8 @@
 
 - Released plugins parse these sentences, so the cluster still writes them, and their wording must
   not change. tests/e2e/test_released_plugins.py runs those plugins.
-- Today's code reads fields (api/status.py). It parses a status only if an earlier operator wrote
-  it.
+- Today's code reads fields (api/status.py). It parses a status only if its operator wrote the
+  sentence without the fields, such as `kept` without `retention`.
 - kubectl prints only the text of a denial, without its `details.causes`. So the plugin recognises
   denials by the phrases below.
 """

@@ -1,9 +1,10 @@
 """Typed access to the `status` object of our custom resources.
 
-Some facts are stored twice: as fields, and as a sentence (api/sentences.py). The plugins and
-operators of older versions know only the sentence. So the fields can be absent, or stale, as during
-an upgrade. If they are absent, a reader parses the sentence. For the retention and the bypasses, it
-also does so if the fields disagree with it.
+Some facts are stored twice: as fields, and as a sentence (api/sentences.py). Plugins and operators
+from before the fields `cause`, `retention`, `lossDetails` and `bypassDetails` know only the
+sentences in `message`, `kept`, `losses` and `bypasses`. So the fields can be absent, or stale, as
+during an upgrade. If they are absent, a reader parses the sentence. For the retention and the
+bypasses, it also does so if the fields disagree with it.
 """
 
 from datetime import date

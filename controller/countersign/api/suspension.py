@@ -2,7 +2,7 @@
 
 A suspension (docs/operations/suspend-an-agent.md) is stored in the status of the AgentIdentity.
 That way no GitOps sync overwrites it, writing it needs no webhook, RBAC can grant it without access
-to the spec, and earlier versions ignore it.
+to the spec, and after a rollback, pods that do not know `status.suspension` ignore it.
 
 An annotation ends the suspension, since an approval cannot cover a status update.
 """
@@ -64,7 +64,10 @@ def describe_suspension(suspension: "Suspension") -> str:
 
 
 def describe_suspension_for_earlier_plugins(suspension: "Suspension") -> str:
-    """The same with an RFC 3339 time. Earlier plugins look for this text in the condition."""
+    """The same with an RFC 3339 time.
+
+    Plugins that do not know `status.enforcedSuspension` look for this text in the condition.
+    """
     return _describe(suspension, render_time(suspension.since))
 
 

@@ -420,7 +420,8 @@ class Losses:
             return True
         if (self.volumes or 0) > (approved.volumes or 0):
             return True
-        # Only namespaces and Services have this count. Older versions left it out for Services.
+        # Only namespaces and Services have this count. A Service's change request lacks
+        # `spec.losses.loadBalancers` if it was opened before Services got the count.
         if approved.load_balancers is None:
             return False
         return (self.load_balancers or 0) > approved.load_balancers

@@ -1,8 +1,8 @@
 """The plugin's typed, read-only views of an AgentIdentity, a Reviewer and a ProtectedEnvironment.
 
 They are named tuples, because importing the pydantic schemas takes longer than most commands run.
-They validate nothing, so they also read objects of older and newer versions: an absent field is
-empty, and an empty document gives an empty view.
+They validate nothing, so they also work if the cluster runs another release, whose objects have
+fewer or more fields: an absent field is empty, and an empty document gives an empty view.
 """
 
 from collections.abc import Mapping

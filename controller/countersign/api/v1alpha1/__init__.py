@@ -1,5 +1,15 @@
 """Parses our five v1alpha1 custom resources, and Namespaces, from JSON into the core types.
 
+Each resource has a file with its pydantic models, its `Kind`, from which api/crds.py generates the
+CRD, and a `parse_*` function that returns a type of api/types.py:
+
+- `agent_identity.py`, `reviewer.py` and `protected_environment.py` define the configuration.
+  `cloud.py` has the model of an environment's cloud accounts.
+- `change_request.py` and `approval.py` define the records. `deletion_status.py` has the parts of a
+  ChangeRequest's status that describe a deletion.
+
+`base.py` has what they share, and parses Namespaces. Start with `approval.py`, a short example.
+
 Every `parse_*` function raises MalformedObjectError.
 """
 

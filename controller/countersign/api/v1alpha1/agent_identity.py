@@ -110,7 +110,8 @@ class AgentIdentitySpec(Closed):
             description="Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor."
         ),
     ] = None
-    # No default in the CRD: the API server would add it to objects that older versions must read.
+    # No default in the CRD: the API server would add it to every object. During an upgrade or after
+    # a rollback, pods of a release without `shared` would reject those for their unknown field.
     shared: Annotated[
         StrictBool | None,
         Field(

@@ -305,13 +305,16 @@ class ProtectedEnvironmentSpec(Closed):
             f"{render_duration(DEFAULT_KEEP_DELETED)}. With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day."
         ),
     ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
+    # The next three fields have no CRD default, which the API server would add to every object.
+    # During an upgrade or after a rollback, pods of a release without these fields would reject
+    # those objects.
     retain_volumes: Annotated[
         RetainVolumes | None,
         Field(
             description="OnApproval (the default): the volumes of approved deletions and of own work are retained. "
             "Always: every bound volume is set to Retain in advance, so that its disk stays for keepDeleted whoever deletes its PVC. This also applies in Audit mode."
         ),
-    ] = None  # no CRD default: older pods cannot read an environment that has this field
+    ] = None
     excluded_storage_classes: Annotated[
         tuple[_StorageClassName, ...] | None,
         Field(
@@ -319,7 +322,7 @@ class ProtectedEnvironmentSpec(Closed):
             description="StorageClasses whose volumes `retainVolumes: Always` leaves out. Approved deletions and own work still retain them.",
             json_schema_extra=SET,
         ),
-    ] = None  # no CRD default: older pods cannot read an environment that has this field
+    ] = None
     record_deletions: Annotated[
         RecordDeletions | None,
         Field(
@@ -327,7 +330,7 @@ class ProtectedEnvironmentSpec(Closed):
             "Always: it copies every deleted object, including Secrets, so that it can be restored for keepDeleted whoever deletes it. This also applies in Audit mode. "
             "In the environment default, it also covers most cluster-scoped kinds, and the objects of a deleted CRD that Countersign may read."
         ),
-    ] = None  # no CRD default: older pods cannot read an environment that has this field
+    ] = None
     resources: Annotated[
         tuple[ResourceModel, ...],
         Field(
