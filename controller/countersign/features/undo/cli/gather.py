@@ -52,7 +52,11 @@ def gather_selection(context: Context, wanted: HistoryFilter) -> Selection:
 
 
 def _wait_for_records(context: Context, selection: Selection) -> Selection:
-    """Among several changes, a deletion that does not end fails only its own objects."""
+    """Waits until the deletions of the selected records are complete, and reads their entries.
+
+    In a selection of the kind CHANGES, a deletion that does not end fails only its own objects
+    (`Selection.unfinished`). In any other selection, it stops the undo.
+    """
     entries = [*(change.entry for change in selection.changes), *selection.causes]
     complete = []
     unfinished = {}

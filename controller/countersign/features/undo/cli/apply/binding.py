@@ -34,7 +34,9 @@ def delete_newer_claims(
 ) -> list[UndoStep]:
     """Deletes the PVCs that `--replace` replaces, and the steps' workloads that use them.
 
-    Their volumes are retained. Returns the steps that create both again.
+    A *newer* PVC is one that somebody has created under the name of a deleted one. Its volume is
+    retained first, so its data survives. If a check fails, nothing is deleted, and all these steps
+    fail. Returns the steps that create the deleted PVCs and workloads again.
     """
     group = list_replaced_with_claims(steps)
     if not group:
@@ -54,9 +56,9 @@ def delete_newer_claims(
 
 
 def check_other_claims(group: Sequence[UndoStep], failed: Sequence[UndoStep]) -> None:
-    """A workload is not created again if another of its PVCs cannot be restored.
+    """Raises UnsafeReplacementError if a workload of the `group` uses a PVC whose step has failed.
 
-    Raises UnsafeReplacementError.
+    Such a workload would not be created again (order.py), so it must not be deleted.
     """
     claims = [step for step in failed if step.is_claim]
     for user in group:
@@ -65,7 +67,11 @@ def check_other_claims(group: Sequence[UndoStep], failed: Sequence[UndoStep]) ->
 
 
 def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
-    """Raises UnsafeReplacementError unless the volume is read back as retained."""
+    """Makes sure that the newer PVC's volume survives the PVC's deletion, and tells the user.
+
+    Unless `retainVolumes: Always` retains it already, this sets its reclaim policy to Retain.
+    Raises UnsafeReplacementError if it then reads back another policy.
+    """
     name = get_volume_name(claim.live)
     volume = read_volumes(context.cluster, [name]).get(name, {})
     remains = (
@@ -77,7 +83,8 @@ def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
             f"{remains}, for as long as the environment's keepDeleted says. `undo` lists it."
         )
         return
-    # With our label and annotation, the volume of own work would be retained only for a short time.
+    # Remove our label and annotation too. If they mark the volume as an agent's own work, the
+    # operator would retain it only for a short time.
     patch = {
         "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {ANNOTATION_KEPT: None}},
         "spec": {"persistentVolumeReclaimPolicy": "Retain"},
@@ -111,7 +118,7 @@ def restore_claims(
         return read_live_objects(cluster, (each.place for each in writer.drop_failed(claims)))
 
     def list_held_volumes() -> list[JsonObject]:
-        """Those whose claimRef still points to a deleted PVC."""
+        """Returns the old volumes whose claimRef still points to a deleted PVC."""
         found = read_volumes(cluster, (get_volume_name(each.wanted) for each in claims)).values()
         free = {"", *map(get_uid, read_claims().values())}
         return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]

@@ -48,9 +48,10 @@ def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
 
 
 def build_update(step: UndoStep) -> JsonObject:
-    """A replacement has the old contents, labels and annotations, and the live other metadata.
+    """Returns the document that updates the live object in a REVERT or a REPLACE.
 
-    Countersign's own labels and annotations keep their live values.
+    For a REPLACE, that has the old contents, labels and annotations. The rest of the metadata, and
+    Countersign's own labels and annotations, keep their live values.
     """
     if step.action is UndoAction.REVERT:
         return step.wanted
@@ -67,9 +68,11 @@ def build_update(step: UndoStep) -> JsonObject:
 
 
 def set_old_status(step: UndoStep, live: Json) -> None:
-    """A status that a controller has written since the restore stays, since it is the true one.
+    """Puts the old status into `live`, except for the conditions, if `live` has any.
 
-    A paused controller waits for the old status, and only its conditions stay.
+    If a controller has written a status since the restore, that is the true one, and nothing is
+    changed. An object that was created paused always gets the old status, since its controller
+    waits for it.
     """
     newer = get_mapping(live, "status")
     before = get_mapping(step.live, "status") if step.action is UndoAction.REPLACE else {}
@@ -93,6 +96,7 @@ def hand_over(step: UndoStep, live: Json) -> None:
         known += [each for each in old if get_string(each, "subresource") != "status"]
     managers = {get_field_manager_key(each): each for each in known}
     others = [each for key, each in managers.items() if key[0] != UNDO_FIELD_MANAGER]
+    # The API server ignores an empty list here. A list of one empty entry clears the managers.
     metadata["managedFields"] = others or [{}]
     metadata.get("labels", {}).pop(LABEL_ASIDE, None)
     if _STRIMZI_PAUSE not in get_string_map(step.wanted, "metadata", "annotations"):

@@ -26,6 +26,8 @@ _SHORT_LIVED: Final = ("Pod", "Job.batch")
 
 
 class Owners:
+    """Follows the plan's objects while they are written, since a restored owner has a new UID."""
+
     def __init__(self, context: Context, steps: Sequence[UndoStep]) -> None:
         self._context = context
         self._planned = {each.place: each.live for each in steps}
@@ -36,14 +38,15 @@ class Owners:
         self._read: dict[tuple[str, str, str], JsonObject] = {}
 
     def note(self, place: ObjectLocation, document: JsonObject) -> None:
-        """`document` is what has this name now."""
+        """Remembers that `document` has this name now. An empty one means that nothing has."""
         self._current[place] = document
 
     def list_places(self, step: UndoStep) -> list[ObjectLocation]:
-        """Those of the object's old owners that have a step."""
+        """Returns the places of those of the object's old owners that have a step in the plan."""
         return [self._places[uid] for uid in get_owner_uids(step.wanted) if uid in self._places]
 
     def build_references(self, step: UndoStep) -> list[JsonObject]:
+        """Returns the old ownerReferences whose owners exist, each with today's UID."""
         references: list[JsonObject] = []
         for old in get_list(step.wanted, "metadata", "ownerReferences"):
             owner = self._find_owner(step, old)
@@ -52,6 +55,15 @@ class Owners:
         return references
 
     def _find_owner(self, step: UndoStep, old: JsonObject) -> JsonObject:
+        """Returns the live object that the `old` ownerReference should point to, or an empty one.
+
+        If the old owner has a step, that is whatever has its name now. Otherwise it is the
+        *namesake*, the live object of the same kind and name, but only if that has the old UID.
+
+        With `--replace`, a PVC has two more rules. It accepts a namesake with another UID, such as
+        a recreated database, if that owns the newer PVC, or if there is no newer PVC. And it never
+        gets a Pod or a Job as its owner: these are short-lived, and it would be deleted with them.
+        """
         replaces_claim = step.is_claim and self._context.options.replace
         if replaces_claim and identify_owner(old)[0] in _SHORT_LIVED:
             return {}

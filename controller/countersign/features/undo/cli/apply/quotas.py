@@ -8,6 +8,8 @@ from countersign.api.quantity import parse_quantity_bytes
 from countersign.cli.status import Status
 from countersign.kube.document import JsonObject, get_list, get_string
 
+# For example: `... is forbidden: exceeded quota: disks, requested: requests.storage=5Gi,
+# used: requests.storage=8Gi, limited: requests.storage=10Gi`
 _DENIAL: Final = re.compile(
     r"is forbidden: exceeded quota: \S+, requested: (\S+), used: (\S+), limited: (\S+)$"
 )

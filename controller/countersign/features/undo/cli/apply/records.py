@@ -43,7 +43,10 @@ def check_permission(context: Context, records: Sequence[DeletionRecord]) -> Non
 def request_volumes(
     cluster: KubectlClient, record: DeletionRecord, namespaces: Mapping[str, str]
 ) -> None:
-    """The operator frees the record's volumes only for these namespaces' UIDs."""
+    """Asks the operator to free the record's volumes, so that restored PVCs can bind them.
+
+    `namespaces` has UIDs by name. The operator frees the volumes only for those UIDs.
+    """
     uids = ",".join(_list_destinations(record, namespaces))
     annotate_record(cluster, record, {ANNOTATION_UNDO: uids, ANNOTATION_UNDONE: None})
 

@@ -71,9 +71,10 @@ class Replacements:
         return doomed
 
     def delete(self, doomed: Sequence[UndoStep]) -> None:
-        """A deletion that would be denied goes first, so that it stops all others.
+        """Deletes the live objects, beginning with any whose deletion a dry run denies.
 
-        It is really sent, since a dry run opens no change request. Raises KubectlError.
+        That denial then stops the others before anything is deleted. The denied deletion is really
+        sent, since a dry run opens no change request. Raises KubectlError.
         """
         ordered = list(doomed)
         if len(doomed) > 1:
@@ -86,7 +87,11 @@ class Replacements:
         run_concurrently(delete_all)  # Ctrl-C does not interrupt that thread.
 
     def _try_creation(self, step: UndoStep) -> None:
-        """Admission runs before the name is checked, so AlreadyExists means accepted."""
+        """Raises UnsafeReplacementError unless a dry run shows that the old version is accepted.
+
+        The live object still exists, so two errors count as accepted: AlreadyExists, which comes
+        only after admission, and the denial of a quota that has room once that object is gone.
+        """
         document = build_creation(step, self._owners.build_references(step))
         try:
             write_object(self._cluster, "create", step.place, document, dry_run=True)

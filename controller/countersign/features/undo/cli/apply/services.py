@@ -17,7 +17,10 @@ def is_load_balancer(document: JsonObject) -> bool:
 
 
 def keep_immutable_values(wanted: JsonObject, live: JsonObject) -> Json:
-    """The spec for an update. A new Service would get a new load balancer."""
+    """Returns the wanted spec, with the live values of the fields that an update cannot change.
+
+    So the Service can be updated in place. A new Service would get a new load balancer.
+    """
     kept: list[str] = []
     if "ExternalName" not in (get_string(wanted, "spec", "type"), get_string(live, "spec", "type")):
         kept += _ADDRESS_FIELDS

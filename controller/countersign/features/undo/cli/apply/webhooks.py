@@ -5,7 +5,7 @@ only once their webhook configuration exists. So the order is:
 
 1. the webhook's own namespace, until its pods exist;
 2. its configuration;
-3. if the plan has anything that it must see: that, once the webhook answers.
+3. the other steps. They wait until the webhook answers, if it intercepts any of them.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -164,7 +164,11 @@ def wait_for_answers(
 
 
 def _is_answered(cluster: KubectlClient, step: UndoStep) -> bool:
-    """A pod can be ready before the API server reaches it, or trusts its certificate."""
+    """Whether a dry run of the step's creation gets past calling the webhooks, even to a denial.
+
+    A ready pod does not prove that: the API server may not reach it yet, or trust its certificate.
+    A step that creates nothing is not tried, and counts as answered.
+    """
     if step.action is not UndoAction.RESTORE:
         return True
     try:

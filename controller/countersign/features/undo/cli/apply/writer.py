@@ -1,4 +1,10 @@
-"""Writes single steps. Whatever a step overwrites or deletes is saved first."""
+"""Writes single steps. What a step overwrites or deletes is first saved in the history.
+
+If that fails, the step either fails too, or goes on with a warning (`is_lost_unless_saved`).
+
+Objects are written under our own field manager, which `hand_over_objects` removes at the very end.
+If an object still has it, the next run knows that this one did not finish (`UndoAction.FINISH`).
+"""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
@@ -99,7 +105,10 @@ class Writer:
         return [each for each in steps if each.place not in self.failed]
 
     def apply(self, steps: Sequence[UndoStep]) -> None:
-        """It skips the objects that it has written already."""
+        """Saves and writes the steps in batches, each batch concurrently.
+
+        It leaves out the objects that it has written already, and those whose steps have failed.
+        """
 
         def apply_and_count(step: UndoStep) -> None:
             self._apply_step(step)
@@ -114,12 +123,17 @@ class Writer:
             run_concurrently(*(partial(apply_and_count, step) for step in saved))
 
     def _check_pods(self, step: UndoStep) -> None:
-        with suppress(*MALFORMED_DATA_ERRORS):  # Writing it reports that.
+        """Fails the step if Pod Security would deny the pods of the workload that it updates."""
+        with suppress(*MALFORMED_DATA_ERRORS):  # `_apply_step` reports a malformed copy.
             if denial := explain_denied_pods(self._cluster, step):
                 self.fail(step, denial)
 
     def wait_for_free_names(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
-        """Waits for the terminating objects that the steps recreate, and fails those that stay."""
+        """Waits until the terminating objects are gone whose names the steps need for a restore.
+
+        A step fails if its object is still there after two minutes. Returns the steps that have
+        not failed. Those that have waited now have an empty `live`.
+        """
         ending = {each.place for each in steps if each.action is UndoAction.RESTORE and each.live}
         stuck = {each.place: each.live for each in steps if each.place in ending}
 
@@ -153,7 +167,7 @@ class Writer:
             self._terminal.print_line(style_red(line))
 
     def record_creations(self) -> None:
-        """Adds them to the history, once, so that this undo can be reversed."""
+        """Records the created objects in the history, once, so that this undo can be reversed."""
         if self._has_recorded_creations:
             return
         self._terminal.set_progress("Recording the restored objects in the history ...")
@@ -211,13 +225,18 @@ class Writer:
                 self.fail(step, explain_error(error))
 
     def _note(self, place: ObjectLocation, live: JsonObject) -> None:
-        """`live` is what has this name now."""
+        """Remembers that `live` has this name now. An empty `live` means that nothing has."""
         self._owners.note(place, live)
         if not is_deleted(live):
             self.replacements.missing.pop(place, None)
 
     def _plan_again(self, step: UndoStep, attempts: int) -> None:
-        """Somebody else has written the object first, or a retried request was stored after all."""
+        """After a conflict, plans the step against the object as it is now, and applies that.
+
+        Somebody else has written the object first, or a retried request was stored after all. The
+        new step is applied only if it has the same action, or is a REPLACE or a FINISH. Otherwise
+        nothing is written, and reading the object back judges the result (verify/steps.py).
+        """
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
         except KubectlError as error:
@@ -234,7 +253,11 @@ class Writer:
                 self._apply_step(each, attempts)
 
     def _write(self, step: UndoStep) -> JsonObject | None:
-        """None if the step has failed. An update needs the resourceVersion that was saved."""
+        """Creates or updates the object, and returns it. Returns None if the step has failed.
+
+        An update carries the resourceVersion that was saved, so it overwrites nothing unsaved. If
+        an immutable field prevents a REPLACE, `--replace` deletes the object and creates it again.
+        """
         if step.action is UndoAction.FINISH:
             return step.live
         if step.action is UndoAction.RESTORE:
@@ -253,6 +276,11 @@ class Writer:
         return self._create(step)
 
     def _create(self, step: UndoStep) -> JsonObject:
+        """Creates the object. If we have deleted its predecessor, it retries a quota's denial.
+
+        A ResourceQuota goes on counting a deleted object for a moment. After two minutes, one last
+        attempt raises the API server's own error.
+        """
         document = build_creation(step, self._owners.build_references(step))
         if step.place not in self.replacements.missing:
             return self._send("create", step, document)
@@ -286,7 +314,11 @@ class Writer:
         return written
 
     def _restore_status(self, step: UndoStep, written: JsonObject) -> JsonObject:
-        """It is no failure if the object's controller keeps writing the status itself."""
+        """Gives a recreated custom resource its old status, and returns the object.
+
+        Repeated conflicts are no failure: they show that its controller writes the status itself.
+        The exception is an object that was created paused, whose controller needs the old status.
+        """
         status = get_mapping(step.wanted, "status")
         is_wanted = step.recreates and is_custom_resource_group(step.place.group) and status
         if not is_wanted or status == get_mapping(written, "status"):
@@ -300,7 +332,11 @@ class Writer:
         return written
 
     def _finish_object(self, step: UndoStep, written: JsonObject) -> None:
-        """An object whose owner has failed keeps our field manager, so the next run finishes it."""
+        """Adds the ownerReferences that the object still lacks, and restores its field managers.
+
+        An object may have been created before its owner. If that owner's step has failed, and it
+        has no other owner, the object keeps our field manager, so the next run finishes it.
+        """
         owners = []
         try:
             if step.recreates and not get_owner_uids(written):
@@ -319,7 +355,7 @@ class Writer:
             is_gone = isinstance(error, KubectlError) and error.is_not_found
             if (owners and not get_owner_uids(written)) or is_created_paused(step):
                 self.fail(step, StepCause.UNFINISHED.of(str(error)))
-            elif not is_gone:  # Reading it back reports that.
+            elif not is_gone:  # verify/steps.py reports an object that is gone again.
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
                 self._terminal.print_line(style_yellow(warning), f" {error}")
 
@@ -335,7 +371,10 @@ def list_overwrites(steps: Sequence[UndoStep]) -> list[PlannedWrite]:
 
 
 def is_lost_unless_saved(step: UndoStep) -> bool:
-    """Other steps go on with a warning if the live object cannot be saved."""
+    """Whether the step must fail if the live object cannot be saved, short of `--accept-loss`.
+
+    That holds for deletions and for Secrets. Other steps go on with a warning.
+    """
     return step.action is UndoAction.DELETE or step.place.qualified_resource == "secrets"
 
 

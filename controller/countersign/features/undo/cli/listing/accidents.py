@@ -41,7 +41,8 @@ def is_major(root: HistoryEntry) -> bool:
 def _drop_parts_of_applications(roots: Sequence[HistoryEntry]) -> list[HistoryEntry]:
     """Leaves out what an application had outside its namespace, if that went in the same minutes.
 
-    Its undo restores these objects, or names them. They are listed once that is done.
+    An example is a chart's ClusterRole. Undoing the deletions inside the namespace restores such
+    an object, or names it. If it is still absent after that undo, it gets a row of its own.
     """
     times: defaultdict[str, list[datetime]] = defaultdict(list)
     for root in sorted(roots, key=lambda entry: entry.at):

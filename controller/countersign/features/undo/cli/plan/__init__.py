@@ -1,7 +1,8 @@
 """Turns a `Selection` into a `Plan`, which has one step for each object. It writes nothing.
 
-Start with `build_plan` in `planner.py`. `step.py` defines a step, and `notes.py` the reasons that
-the user reads beside it. A plan comes about in four parts:
+Start with `build_plan` in `planner.py`. Read `step.py` early: it explains a step's `wanted`,
+`live` and `obstacles`, and the actions. `notes.py` has the reasons that the user reads beside a
+step. A plan comes about in four parts:
 
 1. Objects join a draft (`draft.py`). `joins.py` lists the reasons in order, and each reason has its
    function in `contents.py`, `helm_upgrades.py`, `needed.py` or `outside.py`. `needs.py` says what

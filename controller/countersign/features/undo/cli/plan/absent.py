@@ -107,7 +107,10 @@ def _get_status(revision: JsonObject) -> str:
 
 
 def _is_unchecked(place: ObjectLocation, revision: JsonObject) -> bool:
-    """An `uninstalling` revision counts too, since it keeps that status if it cannot be read."""
+    """Whether a deployed or uninstalled revision is too large, or cannot be parsed in full.
+
+    An `uninstalling` revision counts too, since helm.py leaves it that status if it is too large.
+    """
     if _get_status(revision) not in ("deployed", "uninstalling", "uninstalled"):
         return False
     try:
@@ -119,7 +122,11 @@ def _is_unchecked(place: ObjectLocation, revision: JsonObject) -> bool:
 def _excuse_dropped_objects(
     needs: Sequence[Need], revisions: Sequence[_Revision], kinds: ServedKinds
 ) -> list[Need]:
-    """An upgrade that failed late has already deleted what its own manifest no longer lists."""
+    """Makes a need optional if the release's latest revision has failed, and does not list it.
+
+    An upgrade that failed late has already deleted what its own manifest no longer lists, although
+    the earlier revision, which lists it, is still `deployed`.
+    """
     latest: dict[str, _Revision] = {}
     for revision in sorted(revisions, key=lambda revision: parse_revision_name(revision[0])):
         latest[parse_revision_name(revision[0])[0]] = revision

@@ -34,7 +34,10 @@ def differs_only_in_replicas(step: UndoStep) -> bool:
 def is_autoscaled(
     cluster: KubectlClient, workload: UndoStep, plan: Sequence[UndoStep] = ()
 ) -> bool:
-    """An autoscaler does not act on a workload without replicas."""
+    """Whether a HorizontalPodAutoscaler in the cluster or in the `plan` targets the workload.
+
+    It is false for a workload with zero replicas, since an autoscaler does not act on that.
+    """
     if get_mapping(workload.live, "spec").get("replicas") == 0:
         return False
     kind = _AUTOSCALERS._replace(namespace=workload.place.namespace)

@@ -53,7 +53,11 @@ def _list_terminating(steps: Sequence[UndoStep]) -> list[UndoStep]:
 
 
 def _may_start_operator(step: UndoStep) -> bool:
-    """A binding may have survived without its role, and a custom resource may deploy an operator."""
+    """Whether the step writes a workload, a role, a binding or a custom resource.
+
+    A role counts because its binding may have survived, and a custom resource because it may
+    deploy an operator. Deleting an object starts nothing, and nor does finishing one that exists.
+    """
     if not step.writes or step.action in (UndoAction.DELETE, UndoAction.FINISH):
         return False
     place = step.place

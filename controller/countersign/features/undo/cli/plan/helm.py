@@ -1,8 +1,12 @@
 """Keeps the revisions of Helm's releases consistent with the objects that `undo` restores.
 
-An agent can name and annotate objects as Helm does. So a Secret or ConfigMap counts as a revision
-only by its type and contents, and even a real one never makes `undo` delete a kind that may hold
-data.
+Helm stores each *revision* of a release in a Secret or ConfigMap (helm_storage.py). Revision 1 is
+the installation, and each upgrade creates the next. To revert an upgrade, `undo` also deletes its
+revision and the objects that it added, even without `--created`.
+
+An agent can name and annotate objects as Helm does. So the name of a revision alone never makes
+`undo` delete anything: the type and the contents must match too (`identify_release`). Even a real
+revision never makes `undo` delete a kind that may hold data.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -35,10 +39,13 @@ _STORAGE_GROUPS: Final = ("snapshot.storage.k8s.io", "objectstorage.k8s.io")
 
 
 def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[RecordedChange]:
-    """Reverts the update with which Helm marks a release as `uninstalling` before it deletes it.
+    """Gives the copies of deleted revisions the status that they had before `helm uninstall`.
 
-    `recordDeletions: Always` records no updates, so the old status is inferred: an earlier revision
-    stays `deployed` only if the last one has failed.
+    Helm sets the last revision to `uninstalling` before it deletes the revisions. An entry with
+    `always` comes from `recordDeletions: Always`, which records the deletion, but not that update.
+    So the old status is inferred. It was `failed` if another revision of the release was still
+    `deployed`, because an earlier revision keeps that status only if the last one has failed.
+    Otherwise it was `deployed`.
     """
     statuses = {}
     still_deployed = set()
@@ -58,11 +65,14 @@ def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[Reco
 
 
 def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
+    """Returns the deletion with this status in its copy, both in the label and in Helm's data."""
     place = deletion.entry.place
     stored = copy_json(deletion.body["object"])
     try:
         release = unpack_release(place, stored)
-    except ReleaseTooLargeError:  # It returns as it was deleted, and is named as not checked.
+    except ReleaseTooLargeError:
+        # The revision is restored with the status `uninstalling`, and the verdict warns that it
+        # was not checked (absent.py).
         return deletion
     if not release:
         return deletion
@@ -76,8 +86,14 @@ def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
 def identify_release(step: UndoStep) -> UndoStep:
     """Sets the step's `release` and `revision`, if its object belongs to Helm.
 
-    A revision that cannot be read, or is gone without a copy, counts by its name. It can make
-    `undo` skip a release, but never delete anything.
+    An object with the name of a revision counts as one in two cases:
+
+    - Its contents are that revision. They come from the live object, or else from a recorded copy.
+    - There are no contents to check: it is gone or cannot be read, and has no copy. Such a step can
+      make `undo` skip a release, but never delete anything.
+
+    Any other object, including one that is too large to unpack, gets only the release that its
+    annotations name.
     """
     release, revision = parse_revision_name(step.place)
     if revision:
@@ -101,7 +117,11 @@ def get_annotated_release(document: JsonObject) -> str:
 
 
 def _is_revision(place: ObjectLocation, document: JsonObject, *, if_too_large: bool) -> bool:
-    """Returns `if_too_large` if the object is too large to be read. Pass the safer answer."""
+    """Whether the object holds the revision that its name says.
+
+    Returns `if_too_large` if it is too large to unpack. Pass the answer with which `undo` deletes
+    and reverts less.
+    """
     try:
         return holds_revision(place, document)
     except ReleaseTooLargeError:
@@ -115,7 +135,11 @@ class HelmUpgrade(NamedTuple):
     """It is None if the history does not show the end."""
 
     def includes(self, entry: HistoryEntry) -> bool:
-        """Whether the same user made this change during the upgrade."""
+        """Whether the user who began the upgrade made this change during it.
+
+        The writes of `undo` never count. Nor do the deletions that `recordDeletions: Always` has
+        recorded (`entry.always`), which are selected by rules of their own (select/causes.py).
+        """
         if entry.always or entry.undo_run:
             return False
         if entry.username != self.creation.username or entry.at < self.creation.at:
@@ -133,10 +157,16 @@ def find_helm_upgrades(revision_changes: Sequence[RecordedChange]) -> Iterator[H
 def _find_end_of_upgrade(
     creation: HistoryEntry, revision_changes: Sequence[RecordedChange]
 ) -> datetime | None:
-    """Helm creates a revision as pending, and updates it before each hook.
+    """Returns when the upgrade ended that began with this `creation` of a revision.
 
-    The upgrade ends with the update that changes that status. Without such an update, it ends with
-    the last update whose contents are unknown, or else just before the next revision is created.
+    Helm creates the revision with a pending status, and updates it before each hook, so not every
+    update is the end. The end is the first of these that the history has:
+
+    1. the update that changed the pending status;
+    2. the revision's last update whose contents are lost, since that may have changed the status;
+    3. the moment before the release's next revision was created.
+
+    Returns None if the history has none of them.
     """
     release = parse_revision_name(creation.place)[0]
     updates: list[datetime] = []
@@ -173,21 +203,39 @@ def adjust_steps_for_release(
 ) -> list[UndoStep]:
     """Adjusts the steps of a release of which the selected changes have created a revision.
 
+    The changes *installed* the release if they created revision 1, and otherwise *upgraded* it.
+    The first case that applies decides:
+
+    1. They upgraded it, and its revisions cannot be read, so there may be a later one. All steps
+       of the release are skipped.
+    2. It has a later revision that they did not create, and that an undo would contradict. After
+       an installation, the steps that write are skipped. After an upgrade, all steps are.
+    3. They installed it. The steps stay as they are, so only `--created` deletes its objects.
+    4. None of their revisions exists now. The steps stay as they are.
+    5. Otherwise the upgrade is reverted as a whole, which deletes what it added.
+
+    If an upgrade is skipped, the user is told to ask the release's owner, that is, the person or
+    team that deploys it, to deploy the right version.
+
     `live_revisions` are the objects with the labels of its revisions, or None if they cannot be read.
     """
     own = [step for step in select_new_revisions(steps) if step.release == release]
     first = min(step.revision for step in own)
     name = release.partition("/")[2]
-    redeploy = StepCause.LEFT_TO_OWNER.of(str(first))
+    ask_owner = StepCause.LEFT_TO_OWNER.of(str(first))
+    # 1.
     if first > 1 and live_revisions is None:
-        return _skip_release(steps, release, StepCause.RELEASE_UNREADABLE.of(name), redeploy)
+        return _skip_release(steps, release, StepCause.RELEASE_UNREADABLE.of(name), ask_owner)
+    # 2.
     if _has_later_revision(own, live_revisions or ()):
         why = StepCause.LATER_REVISION.of(name)
         if first == 1:
             return _skip_writes_to_releases(steps, {release}, why)
-        return _skip_release(steps, release, why, redeploy)
+        return _skip_release(steps, release, why, ask_owner)
+    # 3. and 4.
     if first == 1 or not any(step.live for step in own):
         return list(steps)
+    # 5.
     return [_plan_deletion_if_new(step) if step.release == release else step for step in steps]
 
 
@@ -205,6 +253,16 @@ def _has_later_revision(own: Sequence[UndoStep], live_revisions: Iterable[JsonOb
 
 
 def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
+    """Makes the step delete its object, if the reverted upgrade added it and that is safe.
+
+    A new object stays if it may hold data. It also stays if somebody else has changed it since,
+    unless it is a revision.
+
+    With `--created`, objects.py has put an obstacle on each new object that it leaves in place,
+    which would make `undo` exit with 1. That obstacle is cleared in two cases. One of the
+    `DATA_HOLDING_KINDS`, such as a PVC, is meant to outlast the revert, so it gets only a note.
+    And an object that is deleted here is no longer left in place.
+    """
     if step.wanted or not step.live or step.action is not UndoAction.STAYS:
         return step
     place = step.place
@@ -220,9 +278,14 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
 
 
 def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Do not restore an uninstalled Helm release if it has been installed again."""
-    taken = {each.release for each in steps if each.revision and each.action is UndoAction.DIFFERS}
-    return _skip_writes_to_releases(steps, taken, StepCause.REINSTALLED.of())
+    """Skips the writes that would restore an uninstalled release that has been installed again.
+
+    A new installation counts from revision 1 again. So it shows as a name conflict (`DIFFERS`):
+    a deleted revision's name now belongs to a revision with other contents.
+    """
+    conflicts = [step for step in steps if step.revision and step.action is UndoAction.DIFFERS]
+    reinstalled = {step.release for step in conflicts}
+    return _skip_writes_to_releases(steps, reinstalled, StepCause.REINSTALLED.of())
 
 
 def skip_with_whole_upgrades(

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from countersign.features.undo.history.entry import ObjectLocation, compress_body
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, parse_json
 
-# Helm limits a release's name to 53 characters.
+# `sh.helm.release.v1.web.v2` is revision 2 of `web`. Helm limits a release's name to 53 characters.
 _REVISION_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
 _SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret, not a password
 _MAX_BYTES: Final = 32 * 2**20

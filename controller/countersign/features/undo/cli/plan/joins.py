@@ -62,6 +62,8 @@ def join_objects(context: Context, selection: Selection) -> Draft:
             draft = draft._replace(steps=steps)
         while timing is _Timing.REPEATED and draft.checked < len(draft.steps):
             draft = _apply_joins(context, draft, joins, reasons)
+    # `reasons` is in the order of joining. So these joined before the first cluster-scoped object
+    # of the application did (`UndoStep.is_from_outside`).
     inside = set(takewhile(lambda name: reasons[name] is not JoinReason.IN_APPLICATION, reasons))
     steps = []
     for step in draft.steps:

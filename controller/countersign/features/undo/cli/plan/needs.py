@@ -194,7 +194,7 @@ def _list_definitions(place: ObjectLocation, document: JsonObject, kinds: Kinds)
 
 
 def _list_cluster_role(place: ObjectLocation, binding: JsonObject, _: Kinds) -> _Found:
-    """Charts also bind roles that only some clusters have."""
+    """Yields a binding's ClusterRole as optional: charts also bind roles that a cluster lacks."""
     if place.group == RBAC and get_string(binding, "roleRef", "kind") == "ClusterRole":
         name = get_string(binding, "roleRef", "name")
         yield ObjectLocation(RBAC, "v1", "clusterroles", "", name), False
@@ -250,16 +250,20 @@ def list_needs_of_members(
 
 
 def is_disk_alone(step: UndoStep) -> bool:
-    """Whether it is a PVC that was saved with its disk, which promises nothing about the rest.
+    """Whether the step restores a PVC by itself, from the copy that was saved with its disk.
 
-    A disk that has joined other objects is not alone: without its owner, they are incomplete.
+    Such a copy does not show that anything else was recorded, so the PVC's needs are optional. A
+    PVC that has joined other restored objects is not alone: without its owner, they are incomplete.
     """
     is_saved = step.is_claim and all(change.is_from_operator for change in step.deletions)
     return is_saved and step.reason is not JoinReason.DISK_OF_OBJECT
 
 
 def get_resulting_object(step: UndoStep) -> JsonObject:
-    """Empty if the step restores nothing, and no earlier run has restored its object."""
+    """Returns the object as it will be after the undo.
+
+    It is empty if the step restores nothing, and no earlier run has restored its object.
+    """
     if step.writes and step.wanted:
         return step.wanted
     is_back = step.action in (UndoAction.NOTHING, UndoAction.FINISH) and step.live
@@ -267,7 +271,8 @@ def get_resulting_object(step: UndoStep) -> JsonObject:
         return {}
     if get_list(step.live, "metadata", "ownerReferences"):
         return step.live
-    # An object is restored without the reference to an owner that is absent.
+    # An earlier run left out the references to absent owners. Put them back, so that those owners
+    # still count as needs.
     owners = get_list(step.deletions[-1].body, "object", "metadata", "ownerReferences")
     return {**step.live, "metadata": {**step.live["metadata"], "ownerReferences": owners}}
 

@@ -174,6 +174,11 @@ def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
 
 
 def _plan_removal(step: UndoStep, *, created: bool) -> UndoStep:
+    """Plans the step for an object that the selected changes created.
+
+    It is deleted only with `created`, and only if its kind holds no data and nobody else has
+    changed it. If it stays although `created` asked to delete it, the reason is an obstacle.
+    """
     if step.place.qualified_resource in DATA_HOLDING_KINDS:
         why = StepCause.NEW_WITH_DATA
     elif not created:

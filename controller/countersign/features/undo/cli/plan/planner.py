@@ -101,6 +101,7 @@ def _select_undone_records(
 
 
 def _cover_draft(context: Context, draft: Draft) -> History:
+    """Returns the draft's history, widened to every namespace that the plan concerns."""
     namespaces = {place.effective_namespace for place in _list_known(draft)}
     namespaces.update(change.entry.place.effective_namespace for change in draft.changes)
     for record in draft.selection.records:

@@ -1,4 +1,12 @@
-"""What `undo` does to one object."""
+"""What `undo` does to one object.
+
+A step compares two versions of the object: `wanted`, as it was before the selected changes, and
+`live`, as it is in the cluster now. Its `action` says how to get from `live` to `wanted`.
+
+The user reads two kinds of remark beside a step (notes.py). `notes` only inform. `obstacles` say
+why the object will not be as it was, and make `undo` exit with 1. A step can write and still have
+obstacles, as when it reverts one field, and somebody else has changed another since.
+"""
 
 from collections.abc import Sequence
 from enum import Enum, auto
@@ -14,16 +22,17 @@ from countersign.kube.document import JsonObject, get_uid
 class UndoAction(Enum):
     """The values are what the plan shows."""
 
-    RESTORE = "restore"
-    REVERT = "revert"
-    REPLACE = "replace"
+    RESTORE = "restore"  # create a deleted object again
+    REVERT = "revert"  # give fields of the live object their old values
+    REPLACE = "replace"  # overwrite a newer object of this name, or recreate an immutable one
     BIND = "bind"  # a PVC has this name, and waits for a volume
     FINISH = "resume restore"  # an interrupted undo has already written the object
-    DELETE = "delete"
-    STAYS = "skip"
+    DELETE = "delete"  # the selected changes created the object
+    # The following actions write nothing.
+    STAYS = "skip"  # the object is left as it is, which is a failure only if there are obstacles
     DIFFERS = "name conflict"  # somebody else's object now has this name
-    CANNOT = "cannot undo"
-    NOTHING = "nothing"
+    CANNOT = "cannot undo"  # the obstacles say why
+    NOTHING = "nothing"  # the object is already as it was, or a newer one serves as well
 
 
 class JoinReason(Enum):
@@ -64,6 +73,7 @@ class UndoStep(NamedTuple):
     wanted: JsonObject
     """The object as it was before the changes; empty if there was none."""
     live: JsonObject
+    """The object that has the name now; empty if there is none, or if it cannot be read."""
     notes: Sequence[StepNote] = ()
     obstacles: Sequence[StepNote] = ()
     """They say why the object will not be as before. Any obstacle makes `undo` exit with 1."""
@@ -74,6 +84,7 @@ class UndoStep(NamedTuple):
     unrestored: Sequence[RecordedChange] = ()
     """The selected deletions whose copies this step does not restore (unrestored.py)."""
     is_new_and_untouched: bool = False
+    """Whether the selected changes created the live object, and nobody else has changed it."""
     release: str = ""
     """The object's Helm release, as NAMESPACE/NAME."""
     revision: int = 0
@@ -100,7 +111,9 @@ class UndoStep(NamedTuple):
         return {each.cause for each in (*self.notes, *self.obstacles)}
 
     def take(self, action: UndoAction, *notes: StepNote) -> "UndoStep":
+        """Returns the step with this action and these notes. It keeps its obstacles."""
         return self._replace(action=action, notes=notes)
 
     def skip(self, *obstacles: StepNote, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
+        """Returns the step with these obstacles in place of its notes and earlier obstacles."""
         return self._replace(action=action, notes=(), obstacles=obstacles)

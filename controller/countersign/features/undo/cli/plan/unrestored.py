@@ -1,7 +1,9 @@
 """Finds the selected copies that a step does not restore.
 
-A name has room for one object, and a creation cancels out with its deletion. The changes of the
-other objects are taken out of the step. So they are never marked as undone, and `undo` names them.
+Several objects may have had one name, and a step restores only one of them. It also restores no
+object that the selected changes both created and deleted. If such a copy holds something that would
+be lost, its changes are taken out of the step. So they are never marked as undone, and `undo` names
+the copy, with the command that restores it.
 """
 
 from collections.abc import Sequence

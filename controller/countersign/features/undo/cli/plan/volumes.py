@@ -51,7 +51,13 @@ def needs_old_volume(step: UndoStep) -> bool:
 def plan_binding(
     step: UndoStep, records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> UndoStep:
-    """Skips a PVC that would come back empty."""
+    """Decides whether a deleted PVC can get its old volume back. Other steps are unchanged.
+
+    The step is skipped if the volume is gone or not retained, since the PVC would come back empty.
+    If the step writes nothing because a live PVC has the name, that PVC gets the volume (`BIND`).
+    The exception is a name conflict in which the live PVC has another volume, or in which only
+    `retainVolumes: Always` retains the old one. That needs `--replace`.
+    """
     if not needs_old_volume(step):
         return step
     volume = get_volume_name(step.wanted)

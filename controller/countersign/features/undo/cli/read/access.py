@@ -35,7 +35,7 @@ class LiveAccess:
 
     @property
     def is_readable(self) -> bool:
-        """If the user may not list them all, they all count as empty."""
+        """Whether the user may list all of these kinds. If not, they all count as empty."""
         return bool(self._collections)
 
     def get_objects(self, plural: str) -> _Collection:

@@ -1,4 +1,8 @@
-"""Finds out which deletions went together. The functions raise KubectlError."""
+"""Finds out which deletions went together. The functions raise KubectlError.
+
+A *cascade* is a deletion with all that Kubernetes deleted because of it, such as the contents of a
+namespace. A *prune* is a series of separate deletions by one user (`LONGEST_PRUNE`).
+"""
 
 from bisect import bisect_left
 from collections import defaultdict
@@ -25,7 +29,12 @@ from countersign.kube.document import get_list, get_mapping, get_string, get_uid
 from countersign.kube.times import render_time
 
 LONGEST_PRUNE: Final = timedelta(minutes=5)
-"""A tool deletes one object after another, and may wait for each."""
+"""How far apart two deletions may be, and still count as parts of one prune.
+
+In a *prune*, a tool such as Argo CD, Flux or `helm uninstall` deletes one object after another, and
+may wait for each. Nothing links these requests, so `undo` groups them by their times. "In the same
+minutes", "near" and "nearby" mean within this time.
+"""
 _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
 
 
@@ -148,7 +157,9 @@ def list_deleted_just_before(
 def list_namesakes(last: HistoryEntry, named: Iterable[HistoryEntry]) -> list[HistoryEntry]:
     """Returns `last`, and those of the deletions of its name that went together with it.
 
-    An operator gives an object's parts its name, and deletes them under a username of its own.
+    These are in the same namespace, and at most `LONGEST_PRUNE` earlier. For another kind, any
+    deleter counts, because an operator names an object's parts after it, and deletes them under a
+    username of its own. For the same kind, the deleter must be the same.
     """
     earlier = [
         entry
@@ -170,7 +181,7 @@ def name_requester(entry: HistoryEntry) -> str:
 
 
 def is_by_controller(entry: HistoryEntry) -> bool:
-    """Whether neither a person nor an agent has made the change."""
+    """Whether a built-in controller made the change, or a ServiceAccount that is no agent."""
     is_account = entry.username.startswith("system:serviceaccount:")
     return not entry.author or (is_account and not entry.agents)
 

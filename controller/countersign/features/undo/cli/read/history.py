@@ -100,6 +100,7 @@ class History(NamedTuple):
         return entries
 
     def list_ordinary_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
+        """Returns the entries, except those that only `recordDeletions: Always` has recorded."""
         return self.list_entries(scope._replace(is_ordinary=True))
 
     def list_stored_entries(self, scope: HistoryScope) -> list[HistoryEntry]:

@@ -32,6 +32,8 @@ def find_finished_hooks(
             finished.add(change.entry)
         else:
             lasting.append(change.entry)
+    # These hooks are not deleted on success. One has made room for its next run if its name was
+    # deleted again later, or a newer object has it.
     latest = {entry.place: entry for entry in sorted(lasting, key=lambda entry: entry.at)}
     live = try_reading_live_objects(reader.cluster, latest).found
     for entry in lasting:

@@ -54,7 +54,10 @@ def list_deletion_records(
 
 @cache
 def _find_own_namespace(cluster: KubectlClient) -> str:
-    """Agents cannot change this binding, but they could create a namespace with any name."""
+    """Returns Countersign's namespace, as the operator's ClusterRoleBinding names it.
+
+    Agents cannot change this binding, but they could create a namespace with any name.
+    """
     binding = get_object_or_empty(
         cluster, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/countersign-operator"
     )

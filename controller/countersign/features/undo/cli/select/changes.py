@@ -50,7 +50,12 @@ def match_entries(
 
 
 def select_changes(context: Context, history: History, wanted: HistoryFilter) -> Selection:
-    """The selection also has the record of each approved deletion among the changes."""
+    """Selects the changes that the filter matches, and the records of their approved deletions.
+
+    The objects' other changes are loaded too, but not as `selected`. They are the *evidence* that
+    shows which requests the API server really stored (history/evidence.py).
+    """
+    # The name of a deletion record stands for the name of its target.
     targets = {record.name: record.display_name for record in context.records}
     wanted = wanted._replace(names=[targets.get(name, name) for name in wanted.names])
     evidence = history.list_ordinary_entries(history.scope._replace(since=wanted.since))
@@ -73,17 +78,24 @@ def select_changes(context: Context, history: History, wanted: HistoryFilter) ->
 
 
 def _is_meant(wanted: HistoryFilter, entry: HistoryEntry) -> bool:
+    """Whether the user means an entry that the filter matches."""
     # What undo has written is nobody's new work, so only its own name selects it.
     if entry.undo_run:
         return any(name == entry.undo_run or is_name_of_entry(name, entry) for name in wanted.names)
-    # Changes by people are selected only if the command names them.
+    # A change by an agent needs no more. One by a person needs a NAME or `--by`, and one by a
+    # built-in controller needs a NAME.
     return bool(wanted.names or (entry.author and (wanted.by or entry.agents)))
 
 
 def _drop_links_by_undo(
     changes: Sequence[RecordedChange], evidence: Sequence[HistoryEntry]
 ) -> list[RecordedChange]:
-    """Where people's writes are recorded, so is the update that gives an object its owner back."""
+    """Deselects the updates with which an earlier `undo` gave objects their owners back.
+
+    Where people's writes are recorded, the webhook records such an update as the user's own, with
+    no `undo_run`. It is recognised because it changes only `ownerReferences`, and the same user
+    has written that object in an undo.
+    """
     restored = {(entry.uid, entry.username) for entry in evidence if entry.undo_run}
     result = []
     for change in changes:
@@ -127,11 +139,11 @@ def _keep_latest_of_each_name(
 def find_created_objects_to_keep(
     entries: Iterable[HistoryEntry], records: Sequence[DeletionRecord]
 ) -> set[str]:
-    """Returns the UIDs of the objects that return although the `entries` also created them.
+    """Returns the UIDs of the objects that are restored although the `entries` also created them.
 
     Usually a creation and a deletion cancel out, as they do for an agent's scratch object. They do
-    not if the deletion was approved, or was somebody else's. If the object replaced an earlier one,
-    that one is restored instead.
+    not if the deletion was approved, or was somebody else's. Only a creation that is the first
+    entry for its name counts: if the object replaced an earlier one, that one is restored instead.
     """
     approved: set[str] = set()
     for record in records:

@@ -100,7 +100,11 @@ def load_changes_of_record(
 
 
 def _revert_trigger(change: RecordedChange, saved: RecordedChange) -> RecordedChange:
-    """With the labels and annotations that it had at its deletion, the PVC would be deleted again."""
+    """Gives the copy of a PVC the labels and annotations that its record has `saved`.
+
+    The *trigger* is an update of these that made another tool delete the PVC. The history's copy
+    is from after that update, so the tool would delete the restored PVC again.
+    """
     deleted = get_mapping(change.body, "object")
     if change.entry.place != saved.entry.place or not deleted:
         return change

@@ -113,7 +113,10 @@ def describe_other_disks(
 
 
 def _drop_outdated(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
-    """Leaves out the PVCs that their owner dropped long before its last ones, as in a scale-down."""
+    """Leaves out the PVCs that went over `_LONGEST_DELETION` before their owner's last PVC.
+
+    The owner had dropped those earlier, as in a scale-down. `records` has the newest first.
+    """
     last: dict[str, datetime] = {}
     current = []
     for record in records:

@@ -42,7 +42,10 @@ def find_gaps(
 def find_successors_without_copies(
     cluster: KubectlClient, selection: Selection, plan: Plan
 ) -> Iterator[UndoFinding]:
-    """That is no failure, because `undo` advises creating such an object again."""
+    """Warns of each deleted object that has no copy, and whose name a newer object has now.
+
+    That is no failure, because `undo` itself advises creating such an object again.
+    """
     planned = {step.place for step in plan.steps}
     uncopied = list_objects_without_copies(selection.records, plan.changes)
     uids = {item.place: item.uid for item in uncopied if item.place not in planned}
@@ -84,7 +87,10 @@ def _find_gaps_in_history(
 
 
 def _has_default_account(entries: Sequence[HistoryEntry]) -> bool:
-    """Every namespace has one, so its absence shows that the webhook has missed deletions."""
+    """Whether the deletions include the ServiceAccount `default`.
+
+    Every namespace has one, so its absence shows that the webhook has missed deletions.
+    """
     return any(
         (entry.place.resource, entry.place.name) == ("serviceaccounts", "default")
         for entry in entries

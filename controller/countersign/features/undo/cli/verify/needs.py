@@ -64,7 +64,11 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
 
 
 def _explain_releases(needs: Sequence[Need]) -> Iterator[UndoFinding]:
-    """The remedy is no Helm command, since whoever runs one lends it their permissions."""
+    """Yields a finding for each absent object that a Helm release lists.
+
+    The remedy is no Helm command: Helm would act on a revision that a tenant can write, with the
+    permissions of whoever runs the command.
+    """
     by_release: defaultdict[str, list[Need]] = defaultdict(list)
     for need in needs:
         by_release[need.release].append(need)

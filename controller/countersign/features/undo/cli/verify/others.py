@@ -1,5 +1,9 @@
 """Finds the deletions that the user may also have meant. They do not change the exit status.
 
+For example, the user restores one Deployment of a prune that also deleted a Service. The verdict
+then names the Service, with the command that restores it. "In the same minutes" means within
+`LONGEST_PRUNE` (read/cascades.py) of a deletion that has a step in the plan.
+
 The functions raise KubectlError.
 """
 
@@ -40,6 +44,12 @@ _MAX_OFFERED: Final = 20
 def find_other_deletions(
     context: Context, selection: Selection, plan: Plan
 ) -> Iterator[UndoFinding]:
+    """Yields the selection's own advice, and then findings about objects that are still absent:
+
+    1. if the user named an approved deletion, what else its requester deleted in that namespace;
+    2. for each namespace of the plan, what else was deleted there in the same minutes;
+    3. the cluster-scoped objects that were deleted in the same minutes.
+    """
     if selection.advice:
         yield UndoFinding("", FindingCause.ALSO_MEANT, "", selection.advice)
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
@@ -61,7 +71,11 @@ def find_other_deletions(
 
 
 def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
-    """Returns the deletions without a step, in the same minutes, by the same or an unknown user."""
+    """Returns the deletions of cluster-scoped objects in the same minutes that have no step.
+
+    Only two deleters count: a user who also deleted one of the plan's objects, and the unknown
+    user, who is recorded for the kinds that admission never sees.
+    """
     if not plan.history.covers_namespace(CLUSTER_SCOPE):  # The plan restores no deleted object.
         return []
     own = [step.deletions[-1].entry for step in plan.steps if step.deletions]
@@ -76,7 +90,7 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
 
 
 def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
-    """The command restores only what the description names."""
+    """Returns a finding that names up to `_MAX_OFFERED` objects, with a command for just those."""
     shown = sorted(entries, key=lambda entry: entry.place)[:_MAX_OFFERED]
     names = ", ".join(entry.place.display_name for entry in shown)
     description = f"In the same minutes, these cluster-scoped objects were deleted too, and are still absent: {names}."
@@ -101,7 +115,7 @@ def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
 
 
 def _list_deleted_nearby(context: Context, plan: Plan) -> list[HistoryEntry]:
-    """Returns the deletions without a step, in the namespaces and minutes of those with one."""
+    """Returns the deletions without a step that are near one with a step in the same namespace."""
     times: defaultdict[str, list[datetime]] = defaultdict(list)
     for step in plan.steps:
         if step.wanted or step.live:
@@ -120,6 +134,11 @@ def _list_deleted_nearby(context: Context, plan: Plan) -> list[HistoryEntry]:
 
 
 def _may_be_missed(context: Context, entry: HistoryEntry) -> bool:
+    """Whether the user may want the deleted object back.
+
+    They do not if Kubernetes removed it as a routine, if creating it would start a backup or
+    another run, or if `--except` names it.
+    """
     if is_housekeeping(entry) or would_creation_start_backup_or_job(entry.place):
         return False
     return not context.options.is_excepted(entry.place)
@@ -128,6 +147,7 @@ def _may_be_missed(context: Context, entry: HistoryEntry) -> bool:
 def _select_absent(
     context: Context, plan: Plan, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
+    """Returns the deletions whose objects are gone or terminating, except finished hooks."""
     found = try_reading_live_objects(context.cluster, (entry.place for entry in entries)).found
     absent = [entry for entry in entries if is_deleted(found[entry.place])]
     hooks = find_finished_hooks(context.reader, plan.history, absent)

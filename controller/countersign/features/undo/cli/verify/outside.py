@@ -31,7 +31,11 @@ _WHY_NOT_COPIED: Final = {
 
 
 def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
-    """Kubernetes deletes a CRD's objects without admission, so they have copies only from a list."""
+    """Yields findings for the deleted CRDs of whose objects the history lacks some or all.
+
+    Kubernetes deletes a CRD's objects without admission. So they have copies only if the webhook
+    could list them when the CRD was deleted (history/crd_objects.py).
+    """
     deletions = [
         step.deletions[-1].entry
         for step in plan.steps
@@ -77,7 +81,10 @@ def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[st
 def find_silent_webhooks(
     cluster: KubectlClient, results: Sequence[StepResult]
 ) -> Iterator[UndoFinding]:
-    """That is no failure, because a pod takes a while to start. `--wait` judges its workload."""
+    """Warns of each restored webhook that can block requests, and has no ready pod yet.
+
+    That is no failure, because a pod takes a while to start. `--wait` judges its workload.
+    """
     by_service: defaultdict[ObjectLocation, list[Callback]] = defaultdict(list)
     for result in results:
         step = result.planned

@@ -136,7 +136,10 @@ def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
 
 
 def _find_custom_resources(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
-    """They return with their old status, which says nothing about the present."""
+    """Yields a finding that names the custom resources, whose readiness `--wait` cannot check.
+
+    They are restored with their old status, which says nothing about the present.
+    """
     names = []
     for step in steps:
         has_status = "status" in step.wanted or "status" in step.live
