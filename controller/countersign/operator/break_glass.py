@@ -56,8 +56,9 @@ class BreakGlassReconciler:
         self._event_recorder = event_recorder
         self._metrics = metrics
         self._notify_all = notify_all
-        self._announced: BreakGlass | None = None
-        self._is_broken = False
+        # What the previous pass saw: `spec.glass` of the environment `default`, and its state.
+        self._previous_glass: BreakGlass | None = None
+        self._was_broken = False
 
     async def reconcile(self, snapshot: Snapshot) -> None:
         default, now = snapshot.default_environment, self._clock.now()
@@ -65,29 +66,32 @@ class BreakGlassReconciler:
         is_broken = is_break_glass_active(snapshot, now)
         self._metrics.set_break_glass(is_broken)
         is_ahead = glass is not None and now < glass.since
-        if default is not None and is_ahead and glass != self._announced:
-            await self._report(snapshot, default, "GlassAnnounced", _CANCEL_COMMAND)
-        if default is not None and is_broken and not self._is_broken:
+        if default is not None and is_ahead and glass != self._previous_glass:
+            await self._report(snapshot, default, "GlassAnnounced")
+        if default is not None and is_broken and not self._was_broken:
             await self._report(snapshot, default, "GlassBroken")
-        if default is not None and self._is_broken and not is_broken:
+        if default is not None and self._was_broken and not is_broken:
             await self._report(snapshot, default, "GlassWhole")
-        self._announced, self._is_broken = glass, is_broken
+        self._previous_glass = glass
+        self._was_broken = is_broken
 
-    async def _report(
-        self, snapshot: Snapshot, default: ProtectedEnvironment, reason: str, *command: str
-    ) -> None:
-        # In the log, this sentence is all that has the times, so programs may read them from it.
-        logged = " ".join([_describe(reason, default.glass, render_time), *command])
+    async def _report(self, snapshot: Snapshot, default: ProtectedEnvironment, reason: str) -> None:
+        """Write a decision log record, send a notification, and record an Event."""
+        # Only an announcement ends with the command that cancels break-glass.
+        how_to_cancel = [_CANCEL_COMMAND] if reason == "GlassAnnounced" else []
+        # The log record has no fields for the start and the end of break-glass. Programs may parse
+        # them from its sentence, so that uses RFC 3339 (`render_time`).
+        logged = " ".join([_describe(reason, default.glass, render_time), *how_to_cancel])
         append_log_record(self._records, self._clock, glass={"state": reason, "what": logged})
         message = _describe(reason, default.glass, format_time)
         self._notify_all(
             Notification(
                 f"{_TITLES[reason]} on {escape_markup(snapshot.cluster.name)}",
-                "\n".join([escape_markup(message), *command]),
+                "\n".join([escape_markup(message), *how_to_cancel]),
                 tone="success" if reason == "GlassWhole" else "warning",
             )
         )
-        sentence = " ".join([message, *command])
+        sentence = " ".join([message, *how_to_cancel])
         await self._event_recorder.record_event(
             build_environment_event(DEFAULT_ENVIRONMENT, default.meta.uid, reason, sentence)
         )

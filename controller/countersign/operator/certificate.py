@@ -116,6 +116,7 @@ class CertificateRotator:
         return encode_pem_bundle([authority, *former[:_MAX_PREVIOUS_CAS]])
 
     def _set_certificate_condition(self, expires_at: float, message: str) -> None:
+        """`expires_at` is a Unix time, or 0 if the Secret has no usable certificate."""
         if not expires_at and message != self._condition.message:
             _log.error("%s", message)
         self._metrics.set_certificate_expiry(expires_at)

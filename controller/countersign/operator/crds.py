@@ -86,7 +86,8 @@ class CrdReconciler:
     async def _release_managed_fields(self, live_crd: JsonObject) -> bool:
         """Removes the managedFields entries that came from updates.
 
-        They would make Helm's apply conflict. Returns False if the caller must check the CRD again.
+        They would make Helm's apply conflict. Returns False if the caller must check the CRD again:
+        after a write conflict, or if no entry would remain, in which case nothing is removed.
         """
         owners = get_list(live_crd, "metadata", "managedFields")
         remaining = [

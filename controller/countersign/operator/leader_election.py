@@ -136,6 +136,7 @@ class LeaderElector:
             return False
 
     async def _renew_lease(self, lease: JsonObject, timeout: float) -> bool:
+        """Write the Lease. A policy's denial counts as success if this pod already holds it."""
         try:
             self._written_last = _parse_lease_record(
                 await self._api.replace(self._path, self._build_lease(lease), timeout=timeout)
@@ -185,6 +186,7 @@ class LeaderElector:
         process need not wait for the Lease to expire.
         """
         return (
+            # A mutating policy may have rewritten the holder in our own last write.
             record == self._written_last
             or record.holder.partition("_")[0] == self._identity.partition("_")[0]
         )

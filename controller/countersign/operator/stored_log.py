@@ -56,6 +56,8 @@ class LogExpiryReconciler:
             segment = await self._read(document)
             if segment is None:
                 continue
+            # Delete a segment that would expire before the next pass, and one that is older than
+            # an overwritten one, as is left after the ring has shrunk.
             if segment.number > overwritten and now + _INTERVAL - segment.since < RETENTION:
                 break
             await self._api.delete(f"{COLLECTION}/{segment.name}", version=segment.version)

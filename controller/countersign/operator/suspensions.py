@@ -107,6 +107,7 @@ class SuspensionReconciler:
             )
             if identity.suspension:
                 in_force[identity.meta.name] = is_loaded
+            # Report once the API server enforces a current suspension, or no longer an ended one.
             if suspension is None or is_loaded == bool(identity.suspension):
                 await self._report_suspension_started_or_ended(identity, snapshot.cluster.name)
                 continue
@@ -155,7 +156,11 @@ class SuspensionReconciler:
     async def _is_suspension_enforced(
         self, identity: AgentIdentity, suspension: Suspension
     ) -> bool:
-        """Whether the API server enforces this suspension. Raises ApiError."""
+        """Whether the API server enforces this suspension. Raises ApiError.
+
+        Once loaded, the suspension policy denies a dry run on the AgentIdentity's status, and names
+        the suspension's ID in its message. So that denial means yes, and a success means no.
+        """
         name = identity.meta.name
         try:
             await self._api.collect_dry_run_warnings(f"{API_ROOT}/{_IDENTITIES}/{name}/status")
@@ -305,7 +310,7 @@ def _build_change_request_conditions(
         if name in request.requester.agents:
             message += " It cannot use an approval until it is resumed."
         elif find_resumed_suspension_id(request.change.lines) != agent.suspension.id:
-            continue
+            continue  # The request changes the AgentIdentity, but does not end this suspension.
         return (Condition(REQUEST_CONDITION, holds=True, reason="Suspended", message=message),)
     return ()
 

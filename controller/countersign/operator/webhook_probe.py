@@ -52,7 +52,10 @@ def _build_not_enforcing_condition(reason: str, message: str) -> Condition:
 
 
 def _find_log_failure(warnings: Collection[str]) -> str:
-    """`warnings` are HTTP headers, in which the text is quoted."""
+    """Why the webhook cannot store its decision log, as it says in a warning; or "".
+
+    `warnings` are HTTP headers, in which the text is quoted.
+    """
     for warning in warnings:
         if failure := warning.partition(NOT_STORED_WARNING)[2]:
             return failure.removesuffix('"').replace('\\"', '"')

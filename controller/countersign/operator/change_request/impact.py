@@ -155,6 +155,7 @@ class ImpactAnalyzer:
         The largest comes first, so that an agent cannot hide a volume behind many new PVCs.
         """
         fixed = get_fixed_losses(target)
+        # Of the kinds with fixed losses, only PVCs and PersistentVolumes have data to describe.
         if fixed is not None:
             if fixed == UNCOUNTABLE_LOSSES:
                 return LossList()
@@ -426,7 +427,10 @@ class ImpactAnalyzer:
         ), count - len(largest)
 
     async def _describe_loss_with_reclaim_policy(self, sized_loss: _Loss) -> Loss:
-        """The loss says that the disk stays only if the volume can be read."""
+        """Adds to a PVC's loss whether its volume has the reclaim policy Retain.
+
+        If the volume cannot be read, the loss does not say that the disk is retained.
+        """
         _, loss, volume = sized_loss
         if not volume:
             return loss

@@ -111,7 +111,7 @@ class _Requeue:
     """Marks a change request that needs no reconciling for now."""
 
     inputs: tuple[object, ...]
-    """Everything that the request's state depends on."""
+    """The result of `_collect_inputs_of_request_state` when the request was last reconciled."""
     until: datetime
     """While `inputs` stay the same, the request's state cannot change before this time."""
 
@@ -169,7 +169,9 @@ class ChangeRequestReconciler:
         # For each open deletion request that the history should record: whether its status says
         # that the history is writable.
         self._reported_writable: dict[str, bool] = {}
-        # the cluster state last seen; it is replaced whenever one of our custom resources changes
+        # The snapshot of the previous pass. The cache builds a new one when an AgentIdentity, a
+        # Reviewer, an environment or kube-system changes (cache/store.py). A new Approval or change
+        # request appears in the same object, and is noticed through `_Requeue.inputs`.
         self._last_snapshot: Snapshot | None = None
         # Namespaces with an open request for an update, each with the digest that it will have
         # after that update.
@@ -425,6 +427,7 @@ class ChangeRequestReconciler:
             draft.fields.update(build_retention_status_fields(retention))
 
     def _limit_promise_to_history(self, draft: _StatusDraft, snapshot: Snapshot) -> None:
+        """Lets the status say that objects can be restored only while the history is writable."""
         if draft.is_history_writable is None:
             return
         promised = read_retention_from_status(draft.fields)
@@ -459,6 +462,7 @@ class ChangeRequestReconciler:
         """
         if request.meta.created is None or now - request.meta.created < _POLL_INTERVAL:
             return ""
+        # Only our custom resources are in `_current_digests`. Other targets pass this check.
         if request.change.old not in self._current_digests.get(
             request.target.uid, (request.change.old,)
         ):
@@ -553,7 +557,10 @@ class ChangeRequestReconciler:
 
 
 def _may_wait_again(request: ChangeRequest, status: JsonObject, now: datetime) -> bool:
-    """A request that ended because it needed no approval reopens if it needs one again."""
+    """Whether the request ended only because it needed no approval, and its time is not up.
+
+    Such a request becomes pending again if the change needs approval again.
+    """
     reasons = [condition.reason for condition in read_conditions(status).values()]
     return now < request.expires_at and NOT_NEEDED in reasons
 
@@ -571,9 +578,10 @@ def _compute_next_check(request: ChangeRequest, state: RequestState, now: dateti
 def _collect_inputs_of_request_state(
     request: ChangeRequest, snapshot: Snapshot
 ) -> tuple[object, ...]:
-    """Returns the inputs that a request's state depends on.
+    """Returns the request, its Approvals and its namespace. If one changes, the request is due.
 
-    The state also depends on identities, reviewers, environments and the time, which are left out.
+    Its state also depends on identities, reviewers and environments, whose changes make every
+    request due (`reconcile`), and on the time (`_Requeue.until`).
     """
     namespace = request.target.namespace or request.target.name
     return (
@@ -592,6 +600,7 @@ def proves_initial_reviewer_setup_ended(request: ChangeRequest, snapshot: Snapsh
     default = snapshot.default_environment
     if default is not None and default.registration is Registration.CLOSED:
         return False
+    # One approved request is proof enough, so keep the one whose name sorts first.
     first = min(
         (name for name, each in snapshot.requests.items() if was_approved(each, snapshot)),
         default="",

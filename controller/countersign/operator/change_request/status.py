@@ -119,7 +119,8 @@ def list_approvers(
 ) -> tuple[str, ...]:
     """The reviewers who approved the request, if they reached the quorum.
 
-    After the change is executed, this does not depend on their current keys.
+    If the tally shows no quorum now, for example because a key was removed since, but the request
+    `was_approved`, they are the authors of all its approving Approvals.
     """
     if state.tally.quorum_at is not None:
         return tuple(
@@ -300,7 +301,10 @@ def build_approval_status_updates(
 
 
 def _build_approval_counted_condition(approval: Approval, tally: ApprovalTally) -> Condition:
-    """A rejection that is marked as counted is never verified again (decision/quorum.py)."""
+    """The condition `Counted` of an Approval.
+
+    It stays true for a rejection, which is never verified again once counted (decision/quorum.py).
+    """
     was_counted = approval.verdict is ReviewerVerdict.REJECT and approval.counted
     if was_counted or approval is tally.rejection:
         return Condition(

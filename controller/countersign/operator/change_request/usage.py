@@ -52,7 +52,7 @@ class WorkloadSummary:
     """The ordinals of a StatefulSet's replicas."""
 
     def names_pvc(self, name: str) -> bool:
-        """Whether it mounts the PVC, or would with other replicas."""
+        """Whether its pod spec names the PVC, or it is a StatefulSet's PVC for any ordinal."""
         return name in self.claims or is_replica_pvc(name, self.pvc_stems)
 
     def mounts_pvc(self, name: str) -> bool:
@@ -95,6 +95,7 @@ def summarize_workload(kind: str, document: JsonObject) -> WorkloadSummary:
     owner = get_string(controller, "kind"), get_string(controller, "name")
     if owner[0] == "ReplicaSet":
         owner = "Deployment", owner[1].removesuffix(f"-{labels.get('pod-template-hash')}")
+    # Kubernetes names the PVC of a generic ephemeral volume POD-VOLUME.
     claims = {
         f"{name}-{get_string(each, 'name')}"
         if "ephemeral" in each
@@ -206,7 +207,10 @@ class NamespaceUsage:
         )
 
     def get_pvc_usage(self, names: Collection[str]) -> TargetUsage:
-        """PVCs that a workload would mount again are not unused: it may only be paused."""
+        """Whether any of these PVCs is mounted.
+
+        The result is UNKNOWN, not UNUSED, if a workload would mount one again: it may be paused.
+        """
         users = [each for each in self.workloads if any(map(each.names_pvc, names))]
         if active := [each for each in users if any(map(each.mounts_pvc, names))]:
             return TargetUsage(

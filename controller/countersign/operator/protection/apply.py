@@ -109,8 +109,8 @@ class AdmissionObjectWriter:
         self._pause = pause
         self._loaded_at = 0.0
         self._last_writes: dict[str, LastWrite] = {}
-        self._known: set[str] = set()
-        self._existing: set[str] = set()
+        self._known: set[str] = set()  # paths that `_apply_once` has checked for earlier tampering
+        self._existing: set[str] = set()  # paths of our objects in the cluster, from watch events
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._tasks: set[asyncio.Task[None]] = set()
         self._watches = watches
@@ -128,7 +128,8 @@ class AdmissionObjectWriter:
     async def apply_admission_objects(self, admission_objects: Sequence[AdmissionObject]) -> None:
         """Writes the desired admission objects, and deletes obsolete ones.
 
-        The last of `admission_objects` must be the webhook configuration.
+        The last of `admission_objects` must be the ValidatingWebhookConfiguration, as in the result
+        of `build_admission_objects`: this method finds it by its position, and not by its kind.
 
         It tries every object, and then raises the first ApiError. The mutating webhook
         configuration is optional, so its error only goes into `labelling_error`. Raises
@@ -143,8 +144,8 @@ class AdmissionObjectWriter:
                 mutating_webhooks.append(admission_object)
             else:
                 policies.append(admission_object)
-        # A new mutating webhook takes effect immediately, so the policies must already accept the
-        # labels that it sets.
+        # True in a process's first pass, for example. Step 3 then waits: a new mutating webhook
+        # takes effect immediately, so the policies must already accept the labels that it sets.
         has_new_webhook = any(
             webhook.path not in self._last_writes for webhook in (*mutating_webhooks, configuration)
         )
@@ -200,6 +201,8 @@ class AdmissionObjectWriter:
         self, policies: Sequence[AdmissionObject], semaphore: asyncio.Semaphore
     ) -> list[ApiError]:
         changed = [each for each in policies if self._needs_write(each)]
+        # The policies that check the webhook configuration's structure are written last. This
+        # module's docstring says why.
         frames = [each for each in changed if MUTATED_CONFIGURATION_MESSAGE in str(each.body)]
         errors = await self._apply_all([each for each in changed if each not in frames], semaphore)
         errors += await self._apply_all(frames, semaphore)

@@ -71,7 +71,11 @@ class FallbackSwitch:
         return has_same_webhooks(self._stored, live) or self._unconfirmed.explains(path, live)
 
     def _may_await_own_policy(self, configuration: AdmissionObject, error: ApiError) -> bool:
-        """Our own policies deny a new structure until the API server has stored and loaded them."""
+        """Whether the error may be a denial by our own policies that will end by itself.
+
+        They deny a webhook configuration with a new structure until the API server has stored and
+        loaded their new version.
+        """
         if MUTATED_CONFIGURATION_MESSAGE not in str(error):
             return False
         if self._stored is None:

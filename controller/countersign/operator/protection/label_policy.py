@@ -60,7 +60,11 @@ class LabelPolicyWriter:
         return True
 
     def _may_keep_stored_policy(self, mutation: Sequence[AdmissionObject], error: ApiError) -> bool:
-        """A busy API server is no reason to replace a policy that works."""
+        """Whether to keep relying on the stored policy, although its update has failed.
+
+        A busy API server is no reason to replace a policy that works, so transient errors are
+        tolerated for RETRY_SECONDS.
+        """
         now = self._clock.monotonic()
         if self._failing_since is None:
             self._failing_since = now

@@ -45,7 +45,11 @@ class LastWrite:
         )
 
     def overwrote_foreign_change(self, document: JsonObject) -> bool:
-        """Returns whether this write overwrote a change that somebody else made just before it."""
+        """Returns whether this write overwrote a change that somebody else made just before it.
+
+        That is so if `document`, from a watch event, is older than this write, has not been checked
+        yet, and shows the result of neither this write nor the previous one.
+        """
         return self.checked_version < parse_resource_version(
             document
         ) < self.version and strip_server_managed_fields(document) not in (

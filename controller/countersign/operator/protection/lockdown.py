@@ -106,6 +106,7 @@ class LockdownReconciler:
         self._active_lockdown = current or self._active_lockdown
         if self._active_lockdown is not None and default is not None:
             if _was_lockdown_lifted_by_recreation(default, self._active_lockdown):
+                # Continue under a new ID, which spec.lockdownLifted does not name.
                 self._active_lockdown = replace(
                     self._active_lockdown, incident=self._new_incident_id()
                 )

@@ -137,6 +137,7 @@ def group_data_owners_by_kind(
 ) -> ObservedOwners:
     """Decide which owners are protected as a whole kind, and which as single objects.
 
+    Owners in Kubernetes' own API groups are single objects, up to MAX_OBJECTS_PER_KIND of a kind.
     `already_protected_kinds` stay protected, so that new objects of such a kind are covered at
     once.
     """

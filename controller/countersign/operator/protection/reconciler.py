@@ -212,6 +212,7 @@ def _build_enough_reviewers_condition(
     people = list_available_approvers(environment, snapshot, now)
     required = environment.approvals.required
     count = f"{required} {'approval is' if required == 1 else 'approvals are'} required, {len(people)} {'reviewer is' if len(people) == 1 else 'reviewers are'} eligible"
+    # One more reviewer than `required` is needed, because nobody can approve their own request.
     if len(people) > required:
         return Condition("Satisfiable", holds=True, reason="EnoughReviewers", message=f"{count}.")
     default = snapshot.default_environment
