@@ -157,7 +157,10 @@ class AgentRuleEvaluator:
     async def _evaluate_for_human(
         self, rule: AgentRule, request: Request, who: Human, snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        """People need approval from the environments that list the cloud account that they use."""
+        """Apply a rule about cloud accounts to a person's request.
+
+        People need approval from the environments that list the cloud account that they use.
+        """
 
         def allow(reason: Reason, environments: Environments = ()) -> AdmissionAnswer:
             return build_allow(request, snapshot, AllowVerdict(reason, environments))

@@ -135,7 +135,10 @@ class ChangeRequestOpener:
         }
 
     def _select_targets_to_read(self, limit: ReachedLimit, now: datetime) -> list[Target]:
-        """The targets that have not been read for the longest time. Only stored objects can be."""
+        """The targets of the waiting requests that have not been read for the longest time.
+
+        A target without a UID, or access such as `pods/exec`, is not a stored object to read.
+        """
         read_at = {
             request.target: self._last_read_at.get(request.target.uid, _NEVER)
             for request in limit.waiting
@@ -196,7 +199,10 @@ class ChangeRequestOpener:
     async def _create_request_with_unused_name(
         self, draft: ChangeRequest, timeout: float
     ) -> OpenedRequest:
-        """Names are shortened digests, so another act's change request may have the first one."""
+        """Create the draft under its first free name, or return the same round if that exists.
+
+        Names are shortened digests, so another act's change request may have the first one.
+        """
         for name in list_request_names(draft):
             named = replace(draft, meta=Meta(name=name))
             if await self._store.create(named, timeout=timeout):
@@ -268,7 +274,10 @@ def draft_change_request(
 
 
 def _format_signed_dependents(target: Target, losses: Losses) -> tuple[str, ...]:
-    """The statement names PVCs, and the workloads for whose sake another kind is protected.
+    """The lines of the statement that name what is deleted with the target.
+
+    They name its PVCs. If the target's kind is not protected in itself, as a ConfigMap is not, they
+    also name the workloads that it owns, since those are the reason why it requires approval.
 
     Statements never change, so the whole list is outside them (api/dependents.py).
     """

@@ -24,9 +24,10 @@ async def find_triggered_deletion(
     snapshot: Snapshot,
     timeout: float,
 ) -> Deletion | None:
-    """Returns the deletion that may follow the update if it may delete data, or else None.
+    """Returns the deletion that another tool, such as Argo CD, may make because of this update.
 
-    Raises CannotDecideError.
+    Returns None if the update changes no label or annotation in `table` in a way that deletes, or
+    if the object does not count as data. Raises CannotDecideError.
     """
     triggers = find_triggers(request, table)
     if any(row.names_application for row in triggers):
@@ -37,16 +38,22 @@ async def find_triggered_deletion(
     deletion = parse_deletion(request)
     if isinstance(deletion, UnrecognizedRequest):
         raise CannotDecideError(deletion.why)
-    if not await _may_hold_data(live, deletion.target, snapshot, timeout):
+    if not await _counts_as_data(live, deletion.target, snapshot, timeout):
         return None
     return bind_deletion_to_triggers(deletion, request, triggers)
 
 
-async def _may_hold_data(
+async def _counts_as_data(
     live: LiveReader, target: Target, snapshot: Snapshot, timeout: float
 ) -> bool:
+    """Whether the target may hold or own data, or an environment lists its kind in `resources`.
+
+    A listed kind need not hold data. It counts because the environment requires approval to delete
+    it (docs/reference/decision-rules.md, Deletions by other tools).
+    """
     is_listed = any(target.kind in each.resources for each in snapshot.environments.values())
     if is_listed or target.kind in DATA_KINDS:
         return True
     live_read = await live.read_live(LiveReadQuery(losses=(target,)), timeout=timeout)
+    # None (unknown) counts too: the target may hold data that is not in PVCs (see `Losses`).
     return live_read.losses[target].volumes != 0

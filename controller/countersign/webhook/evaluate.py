@@ -142,7 +142,8 @@ class Evaluation:
         verdict = self.verdict
         if not isinstance(verdict, AllowVerdict) or self.facts.is_scale_to_zero:
             return False
-        # With AUDIT too, any environment in Enforce mode has allowed the change as own work.
+        # AUDIT is treated like OWN_WORK: if an environment in Enforce mode applies too, it has
+        # allowed the change as own work.
         if verdict.reason in (Reason.OWN_WORK, Reason.AUDIT):
             return get_own_work_retention(self.facts.applicable.environments) > timedelta()
         if verdict.change_request is None or not isinstance(self.facts.change, Deletion):

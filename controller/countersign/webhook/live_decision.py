@@ -128,7 +128,10 @@ def _get_namespace_to_read(change: ProtectedChange) -> str:
 
 
 def _relies_on_open_registration(facts: DecisionFacts) -> bool:
-    """Any approved change request may close registration, so all of them must then be read."""
+    """Whether the change is to a Reviewer while new reviewers need no approval yet.
+
+    Any approved change request may close registration, so all of them must then be read.
+    """
     return (
         isinstance(facts.change, ConfigResourceWrite)
         and facts.change.kind == REVIEWERS
@@ -137,8 +140,9 @@ def _relies_on_open_registration(facts: DecisionFacts) -> bool:
 
 
 def _list_target_and_namespace(facts: DecisionFacts) -> tuple[Target, ...]:
-    """If either was recreated after an approved deletion, the target may not count as own work.
+    """The objects whose earlier deletions the live read looks for.
 
+    If either was recreated after an approved deletion, the target may not count as own work.
     `OwnWorkCheck._replaces_deleted_object` has the rule. It takes the earlier deletions of other
     objects, such as the target's owner, from the cache.
     """
