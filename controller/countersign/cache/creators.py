@@ -162,7 +162,7 @@ def _get_creator_from_stateful_sets(pvc: JsonObject, matching_sets: Sequence[Jso
 
 
 def _has_built_in_owner(document: JsonObject) -> bool:
-    """If so, the owner does not show who created the object.
+    """Whether an owner is of a built-in kind. The owners then do not show who created the object.
 
     An operator creates objects on behalf of whoever created its custom resource. But no Service
     creates a Deployment, so somebody has attached that.

@@ -20,7 +20,7 @@ BUILT_IN_API_PATHS: Final[Mapping[str, str]] = {
 
 
 class Discovery(NamedTuple):
-    """A kind that is in neither mapping is not installed."""
+    """Where kinds are served. A kind in neither mapping is not installed, or is cluster-scoped."""
 
     paths: Mapping[GroupResource, str]
     """The path of the group version that serves each kind."""

@@ -46,9 +46,10 @@ class Informer:
     def __init__(
         self, api: Api, clock: Clock, *, stale_after: float, kopf_paths: Collection[str] = ()
     ) -> None:
-        """The collections that kopf watches deliver their events through `handle_kopf_event`.
+        """`kopf_paths` are the collections that kopf watches in place of this informer.
 
-        They are also listed periodically, to find missed events.
+        Their events arrive through `handle_kopf_event`. The informer only lists them periodically,
+        to find missed events.
         """
         self.kopf_paths = kopf_paths
         self._api = api
@@ -64,6 +65,7 @@ class Informer:
         """
         self._needed_whole: set[str] = set()
         self._last_contact: dict[str, float] = {}
+        # The resourceVersion at which each watch resumes. A path that has none is listed again.
         self._versions: dict[str, str] = {}
         self._tasks = asyncio.TaskGroup()
         self._watch_tasks: dict[str, asyncio.Task[None]] = {}
@@ -96,6 +98,7 @@ class Informer:
         """
         if mark_unsynced:
             self._last_contact.pop(path, None)
+        # Forget the versions, so that every object counts as changed. The keys reveal deletions.
         self._object_versions[path] = dict.fromkeys(self._object_versions[path], "")
         self._versions.pop(path, None)
         if path in self._watch_tasks:

@@ -67,10 +67,11 @@ class OwnerChain:
 @dataclass(frozen=True, slots=True)
 class _ResolvedOwner:
     target: Target | None = None
-    """None if the owner no longer exists."""
+    """None if the owner no longer exists, or if the reference to it was not resolved."""
     document: JsonObject = field(default_factory=dict)
     """The owner's metadata, with its own owners."""
     unclear: str = ""
+    """Describes an owner that could not be read, for `OwnerChain.unreadable`; otherwise ""."""
     is_worth_retrying: bool = False
 
 
@@ -96,7 +97,7 @@ class OwnerResolver:
         Owners that cannot be read are listed in the result's `unreadable`; nothing is raised. The
         search stops after `_MAX_OWNERS` owners, and any further ones count as unreadable.
         """
-        found: dict[str, _ResolvedOwner] = {}
+        found: dict[str, _ResolvedOwner] = {}  # by UID
         waiting = [document]
         while waiting:
             dependant = waiting.pop()
@@ -105,6 +106,7 @@ class OwnerResolver:
                 if uid in found or _is_ephemeral_owner(reference):
                     continue
                 if len(found) >= _MAX_OWNERS:
+                    # No owner has the UID "". This one entry stands for all that are not followed.
                     found[""] = _ResolvedOwner(unclear=f"more than {_MAX_OWNERS} owners")
                     break
                 if uid not in self._known:
@@ -187,6 +189,7 @@ def is_ephemeral_pvc(pvc: JsonObject) -> bool:
 
 
 def _is_ephemeral_owner(owner: JsonObject) -> bool:
+    """Looks up an ownerReference as KIND.GROUP, such as `Job.batch`, or as `Pod` without group."""
     return (
         ".".join(
             filter(
@@ -254,6 +257,7 @@ async def find_owned_pvcs(
     touched = {*deleted}
     for claim in pvcs:
         namespace, name = get_namespace(claim), get_name(claim)
+        # Some operators link a PVC to their resource by a label with its name (`DATA_OWNERS`).
         labelled = (
             known is not None
             and get_string_map(claim, "metadata", "labels").get(known.label) == target.name

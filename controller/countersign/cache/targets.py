@@ -3,7 +3,8 @@
 A deletion's losses are found in up to three steps:
 
 1. For a namespace, count the PVCs and load balancers in it. For another target, count the PVCs that
-   it owns, and a Service's own load balancer. Some kinds have fixed losses instead.
+   it owns, and a Service's own load balancer. Nothing is counted for a kind with *fixed losses*,
+   which are the same for every object: deleting a PVC, for example, always loses one volume.
 2. If `may_have_dependents`, find the other protected objects that it owns.
 3. If the deletion may be own work, find out who created what would be lost.
 """

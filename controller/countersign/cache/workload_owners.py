@@ -42,6 +42,7 @@ def create_workload_owner_resolver(
                 return await read(owner)
             except ForbiddenKindError:
                 top_kinds.add(owner.kind)
+        # An object without ownerReferences makes the resolver stop at this owner.
         return {"metadata": {"uid": owner.uid}}
 
     return OwnerResolver(api, read_owner)
@@ -85,7 +86,9 @@ async def _find_owner_uids(
         raise CannotDecideError(
             f"an owner of {get_name(document)} could not be read ({', '.join(chain.unreadable)})."
         )
-    if chain.unreadable:  # As after too many owners, behind which the target must not hide
+    if chain.unreadable:
+        # The resolver may have stopped at its limit of owners. Add every direct owner, so that
+        # nobody can hide the target behind a long list of others.
         references = get_list(document, "metadata", "ownerReferences")
         uids.update(get_string(each, "uid") for each in references)
     return uids
