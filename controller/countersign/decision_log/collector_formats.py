@@ -34,17 +34,18 @@ class ExtractedRecord(NamedTuple):
 
 
 _JSON_START: Final = re.compile(r'[{"]|\[\s*[\[{"]')
+"""Matches the start of a JSON object, string or list, but not a prefix such as `[pod/NAME]`."""
 
 # Before Python 3.11.5, `*+` repeats a group correctly only if that is atomic (CPython's gh-106052).
 _LINE_PREFIX: Final = re.compile(r'(?>[^{"]++|(?<==)"(?>[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
-"""Matches what may precede a record on its line.
+"""Matches what may precede a record on its line: all up to the `{"` that starts the record.
 
 That can be timestamps, pod names, the labels that logcli prints, or syslog's structured data (RFC
 5424). Quoted values may contain anything.
 """
 
 _STDERR_PREFIX: Final = re.compile(r",\d{3} (?:DEBUG|INFO|WARNING|ERROR|CRITICAL) ")
-"""The beginning of lines that Countersign's processes write to stderr.
+"""Finds `,123 INFO ` (milliseconds and level) in a line that our processes write to stderr.
 
 Such lines may contain untrusted text, so they are never treated as records.
 """
@@ -182,6 +183,8 @@ def extract_records_from_collector_entry(
     try:
         value = _parse_json(text)
     except ValueError as error:
+        # Report broken JSON only if it has a record's hash, or is a whole entry that starts like a
+        # record. Any other text is ignored.
         is_torn = _HASH_FIELD in text or (max_depth == _MAX_DEPTH and text.startswith('{"'))
         return [ExtractedRecord({}, text, f"is incomplete: {error}")] if is_torn else []
     return _find_records_in_json(value, text, max_depth)

@@ -25,6 +25,7 @@ _MAX_LINE_CHARS: Final = 32 * _CHUNK_CHARS
 """A line may hold many records, or a batch of audit events."""
 
 _MAX_DEPTH: Final = 100
+"""How many values in one chunk may fail to parse, as the enclosing ones of a large document do."""
 
 _PREAMBLE: Final = re.compile(r"\s+\Z|#|//|```|~~~|\$ ")
 """Matches an empty line, a comment, a Markdown fence, or a shell's prompt."""
@@ -40,6 +41,7 @@ from agents cannot match, because its quotes are escaped.
 """
 
 _CONTAINERD_PREFIX: Final = re.compile(r"\S+ stdout ([PF]) ")
+"""Matches `2026-01-02T03:04:05Z stdout F `. P marks a part of a line, and F its last part."""
 _RUNTIME_LINE_LIMIT: Final = 16_384
 """Container runtimes split lines after this many characters.
 

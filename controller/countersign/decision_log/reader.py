@@ -52,6 +52,8 @@ def read_records(
             and '"rule":"' not in line
         ):
             return True
+        # Compare `2026-01-02T03:04:05` (19 characters) as text. That is valid only for a time that
+        # has this form and is in UTC, so check for the `T` and the final `Z`.
         time = line.rfind('"time":"') + len('"time":"')
         return (
             line[time : time + 19] < earliest

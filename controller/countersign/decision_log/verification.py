@@ -28,6 +28,7 @@ class HashChain:
     """The sequence numbers of records whose successor was not read yet."""
     # The record hashes are packed 16 to a bytearray, because a dict of single hashes takes five
     # times the memory.
+    # Page `seq >> 4` has a record's 32 bytes at index `seq & 15`; all zeros mean "not read".
     _pages: dict[int, bytearray] = field(default_factory=dict)
 
     @property
@@ -108,9 +109,10 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
             result.faults[result.position] = message
 
     def verify_unmodified_line(line: str) -> bool:
-        """Whether an unchanged line has the right hash.
+        """If the line's own text has the hash that it states, add it to its chain and return True.
 
-        Such a line needs no parsing, since quotes in text from agents are escaped.
+        Such a line needs no parsing, since quotes in text from agents are escaped. After False,
+        `extract_records` parses the line, and `_check_record` checks it.
         """
         body, _, stated = line.rstrip("\r\n").rpartition(',"hash":"')
         link = _CHAIN_FIELDS_PATTERN.search(body)
@@ -182,6 +184,8 @@ def _find_chain_gaps(
 
     A modified record is not reported as a gap as well.
     """
+    # A gap lies between the end of one run of records and the record that the next run awaits.
+    # The first awaited record is skipped, since it precedes the oldest one.
     for end, last in zip(sorted(chain.ends), sorted(chain.awaited)[1:], strict=False):
         first = end + 1
         last_hash, position = chain.awaited[last]
@@ -218,7 +222,7 @@ def _compute_sha256(text: str) -> str:
 
 
 def _normalize_numbers(value: Any, key: str = "") -> Any:
-    """The value with its numbers in the webhook's form: only durations have a fraction, always."""
+    """The value with whole numbers as the webhook writes them: 12.0 for a duration, else 12."""
     if isinstance(value, dict):
         return {name: _normalize_numbers(item, name) for name, item in value.items()}
     if type(value) not in (int, ExactNumber) or abs(value) > _MAX_EXACT_INTEGER:

@@ -58,7 +58,10 @@ def extract_witnesses(
 
 
 def _looks_truncated(text: str) -> bool:
-    """An event's annotations come last, so a log store that cuts long lines removes them."""
+    """Whether the text is an audit event without its end, and so may have lost a witness.
+
+    An event's annotations come last, so a log store that cuts long lines removes them.
+    """
     return "auditID" in text and text.count("{") > text.count("}")
 
 

@@ -21,7 +21,10 @@ class Gap(NamedTuple):
 
 
 def find_gaps(processes: Collection[ProcessProgress], running: Collection[str]) -> list[Gap]:
-    """`running` has the names of the running pods, and is empty if they are unknown."""
+    """The periods between one process's last batch and the next one's first, oldest first.
+
+    `running` has the names of the running pods, and is empty if they are unknown.
+    """
     newest = {each.replica: each for each in processes}
     gaps = []
     covered = None
@@ -32,7 +35,7 @@ def find_gaps(processes: Collection[ProcessProgress], running: Collection[str]) 
         end = process.time
         if process is newest[process.replica] and not process.stopped:
             if process.replica in running:
-                break
+                break  # This process still runs, so it covers all the time from its start.
             if not running:
                 end = max(end, process.began + _START_SPREAD)
         covered = max(covered or end, end)

@@ -88,6 +88,7 @@ class ShareReader:
             )
 
     def _is_expected_first(self, segment: Segment) -> bool:
+        """Whether the segment's predecessor never existed, was overwritten, or may have expired."""
         if segment.number == self.segments[-1].overwritten + 1:
             return True
         since = segment.previous_since
@@ -99,6 +100,8 @@ class ShareReader:
         time = parse_time(header.time)
         progress = self.processes.get(header.process)
         if progress is None:
+            # The process's earlier batches may be gone by design. They count as missing only if the
+            # previous one must still be stored.
             end = header.after
             if self._must_have_batch(header.previous):
                 end = 0
@@ -177,6 +180,9 @@ def _sort_nearly(lines: Iterable[str]) -> Iterator[str]:
 
 
 def _find_time(line: str) -> str:
-    """The line from a record's time on. Quotes in text from agents are escaped."""
+    """The record's sort key, such as `"time":"2026-01-02T03:04:05.678901Z"` (36 characters).
+
+    Text from agents cannot match, because its quotes are escaped.
+    """
     start = line.rfind('"time":"')
     return line[start : start + 36]

@@ -150,7 +150,7 @@ async def list_segment_metadata(api: Api, share: Share) -> list[JsonObject]:
 
 
 def _parse_if_valid(document: JsonObject) -> Segment | None:
-    """A damaged segment must not stop the log. `log verify` reports it."""
+    """None for an empty slot, or a damaged segment. Writing goes on; `log verify` reports it."""
     try:
         return parse_segment(document)
     except MalformedObjectError:
