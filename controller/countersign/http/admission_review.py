@@ -142,6 +142,7 @@ def decode_review_header(start: bytes) -> Request | None:
     if not found:
         return None
     try:
+        # The two braces close the request and the review, which were cut off before `object`.
         return decode_admission_review(header + b"}}")
     except InvalidReviewError:
         return None

@@ -235,7 +235,10 @@ class _BodyReader:
         return b"".join(chunks)
 
     async def skip_rest(self) -> None:
-        """The API server may ignore an answer that arrives before it has sent the whole body."""
+        """Receive and discard the rest of the body.
+
+        The API server may ignore an answer that arrives before it has sent the whole body.
+        """
         while self._has_more:
             await self._receive_chunk()
 

@@ -103,6 +103,7 @@ class AcceptProtocol(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # a listening socket always gives a full Transport
         self._connection.start_handshake(transport.get_extra_info("socket").dup())
+        # This closes only uvicorn's descriptor. The duplicate keeps the TCP connection open.
         transport.abort()
 
 
