@@ -97,6 +97,7 @@ def _parse_web_ui_host(text: str) -> str:
     The name `localhost` is invalid, because any local program could serve a site there and request
     passkey signatures.
     """
+    # Matches a DNS name with at least one dot, but no IP address: its last part starts with a-z.
     if text and not re.fullmatch(
         r"(?=.{4,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.[a-z][-a-z0-9]*[a-z0-9]",
         text,
@@ -332,6 +333,7 @@ class Settings(BaseSettings):
     def _check_client_ca_and_names_both_set(
         cls, names: tuple[str, ...], info: ValidationInfo
     ) -> tuple[str, ...]:
+        # An invalid CA is not in `info.data`. It has its own error, so this check then passes.
         if bool(info.data.get("client_authorities", names)) != bool(names):
             raise PydanticCustomError(
                 "unpaired",
