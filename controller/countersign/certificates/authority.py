@@ -69,6 +69,7 @@ class SelfSignedAuthority:
         )
 
     async def _ensure_ca(self, now: datetime, owner_references: Sequence[JsonObject]) -> TlsKeyPair:
+        """Returns the CA. It is replaced if it is invalid, or expires before a new certificate."""
         secret = await self._read_secret(AUTHORITY_SECRET)
         try:
             authority = TlsKeyPair.from_secret(secret)
