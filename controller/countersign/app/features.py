@@ -28,7 +28,10 @@ Hook = Literal[
 
 
 class Feature(NamedTuple):
-    """`package`: in `features/`. `completions`: by command, what lists the names that it takes."""
+    """One optional feature, whose code is in features/`package`.
+
+    `completions` has, for a command, the function that lists its arguments for shell completion.
+    """
 
     package: str
     commands: Mapping[str, str] = {}
