@@ -22,6 +22,10 @@ _POLICY_DENIAL: Final = (
 _COUNTERSIGN_DENIAL: Final = re.compile(
     rf"(?:{_WEBHOOK_DENIAL}|{_POLICY_DENIAL}): (?!COUNTERSIGN COULD NOT)(.*)", re.DOTALL
 )
+"""Captures our own message from an API error, unless it reports an internal error.
+
+For example, MESSAGE in `admission webhook "NAME" denied the request: MESSAGE`.
+"""
 
 
 def explain_approval_denial(api_error: str) -> str:
@@ -97,7 +101,10 @@ def render_verified_text_to_sign(change_request: JsonObject) -> str:
 
 
 def _truncate_name(name: str) -> str:
-    """The name, shortened to the 253 characters that Kubernetes allows."""
+    """The name, shortened to the 253 characters that Kubernetes allows.
+
+    A shortened name ends with 9 characters that keep it distinct: a hyphen and a short hash.
+    """
     return (
         name
         if len(name) <= _MAX_NAME_LENGTH

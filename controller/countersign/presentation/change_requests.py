@@ -18,11 +18,14 @@ signatures/change_lines.py writes both.
 _CONFIRMING_KEY: Final = re.compile(
     r'spec\.(confirmingKeys\.[-\w.]+|usernames): absent -> ("SHA256:[\w+/]+"|SHA256:[\w+/]+|\[[^]]*\])( until .*)?'
 )
-"""Matches the lines that register a person, or a key, only to confirm that person's own changes."""
+"""Matches the lines that register a person, or a key, only to confirm that person's own changes.
+
+For example, `spec.usernames: absent -> ["dave"]` and `spec.confirmingKeys.sk: absent -> SHA256:ab`.
+"""
 
 
 def drop_superseded_requests(requests: Iterable[RequestView]) -> list[RequestView]:
-    """The latest request for each act.
+    """Returns only the latest round of each change by each requester (`RequestView.act`).
 
     If a deletion would now destroy more than its request says, there is a new request, and only
     that one can be approved.

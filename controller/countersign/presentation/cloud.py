@@ -17,7 +17,11 @@ ACCESS_DURATION_TEMPLATE: Final = "It can change the cloud for {} after signing"
 
 
 def describe_credential_expiry(change_request: RequestView, now: datetime) -> str:
-    """Empty for other requests, and for those that ended without an approval."""
+    """Says until when the cloud credentials of this request can be used.
+
+    Returns "" if the request is not for cloud credentials, or ended without an approval. The
+    duration, such as `2h15m`, is read from the second line of the change (agent_rules/cloud.py).
+    """
     target = change_request.target
     lines = (
         change_request.change_lines[1:2]

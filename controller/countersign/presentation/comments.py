@@ -13,7 +13,10 @@ COMMENTS: Final = "Comments"
 
 
 def quote_comment(approval: ApprovalView) -> Line:
-    """The comment cannot close its own quotation marks. Empty if there is none."""
+    """Returns the comment in double quotes, or an empty line if there is no comment.
+
+    Double quotes inside it become single ones, so that no part of it appears outside the quotes.
+    """
     if not approval.comment:
         return ()
     text = approval.comment.replace('"', "'")

@@ -50,7 +50,10 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
 
 
 def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
-    """Countersign has no permission to list Secrets, but can record each one as it is deleted."""
+    """Says that the Secrets of these namespaces are unknown, and whether they can be restored.
+
+    Countersign has no permission to list Secrets, but can record each one as it is deleted.
+    """
     if all(map(are_secrets_restorable, namespace_deletions)):
         return "Secrets: cannot be listed, but can be restored."
     return "Secrets: cannot be listed."

@@ -37,7 +37,10 @@ def format_status_message(change_request: RequestView) -> str:
 
 
 def describe_status(change_request: RequestView, now: datetime) -> Fact:
-    """An approved request has a deadline of its own, which its message names."""
+    """Returns the request's state, with its approvals and the time left if it is pending.
+
+    An approved request has a deadline of its own, which its status message names.
+    """
     if not change_request.is_pending:
         return make_titled_fact(
             "Status", change_request.state, format_status_message(change_request)

@@ -4,6 +4,7 @@ import json
 import re
 from typing import Final, NamedTuple
 
+# `_PATH` splits a line such as `metadata.labels."a.b/c": "x" -> "y"` into its path and the rest.
 _KEY: Final = r'(?:[\w-]+|"(?:[^"\\]|\\.)*")'
 _PATH: Final = re.compile(rf"({_KEY}(?:\.{_KEY})*): (.*)", re.DOTALL)
 _ABSENT: Final = "absent"
@@ -19,7 +20,10 @@ class DiffEntry(NamedTuple):
 
 
 def split_diff_line(line: str) -> DiffEntry:
-    """Values are JSON, so an arrow inside a value cannot pass for the separator."""
+    """Splits `PATH: OLD -> NEW`, `PATH: added NEW` or `PATH: removed OLD` into its parts.
+
+    OLD is parsed to find its end, so that an arrow inside it is not mistaken for the separator.
+    """
     found = _PATH.fullmatch(line)
     if found is None:
         return DiffEntry(line)
@@ -28,6 +32,7 @@ def split_diff_line(line: str) -> DiffEntry:
         value = rest.removeprefix(f"{verb} ")
         if value != rest and _measure_leading_json_value(value) == len(value):
             return DiffEntry(path, **{verb: value})
+    # Two old values are not JSON: the word `absent`, and a key's fingerprint with its expiry.
     is_word = re.match(rf'{_ABSENT}|SHA256:[\w+/]+( until "[^"]*")?', rest)
     end = is_word.end() if is_word else _measure_leading_json_value(rest)
     if not end or not rest.startswith(_ARROW, end):

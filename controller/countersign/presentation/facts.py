@@ -73,7 +73,7 @@ def describe_warnings(change_request: RequestView, now: datetime) -> Fact:
 
 
 def describe_environments(change_request: RequestView) -> Fact:
-    """The web UI shows it as badges."""
+    """Names the request's environments. The web UI does not use this, but shows badges."""
     names = format_truncated_list(change_request.environments, 5)
     if change_request.review.is_protected_from_people:
         return Fact("Environment", [(f"{names}, ", Alert("also protected from people"))])
@@ -209,7 +209,10 @@ def format_requester(change_request: RequestView) -> str:
 
 
 def quote_requester_reason(change_request: RequestView) -> str:
-    """The reason cannot close its own quotation marks. Empty if there is none."""
+    """Returns the reason in double quotes, or "" if the requester gave none.
+
+    Double quotes inside it become single ones, so that no part of it appears outside the quotes.
+    """
     reason = change_request.reason.replace('"', "'")
     return reason and f'"{reason}"'
 
@@ -221,9 +224,10 @@ def describe_requester_reason(change_request: RequestView) -> Fact:
 
 
 def describe_denied_workaround_attempts(requests: list[RequestView]) -> Fact:
-    """What the agent was denied because these are pending. It needs no approval of its own.
+    """Lists the agent's other attempts that were denied because these requests are pending.
 
-    The agent's other requests in the namespace may block it too, and a review does not know them.
+    Such an attempt needs no approval of its own, so approving the requests allows it too. The text
+    adds a condition, since other requests of the agent, which are unknown here, may still block it.
     """
     tried = [line for each in requests if each.is_pending for line in each.also_tried]
     if not tried:

@@ -1,8 +1,11 @@
 """Escapes untrusted text for notifications, so that no service renders it as markup.
 
 apprise sends the same text to services that parse it in different ways, and escapes it only for
-some. So each character that is markup anywhere becomes its full-width form, except in the few
-shapes that are markup nowhere. People search for those, such as an address or a label.
+some. So we replace each character that any service may read as markup with its full-width form:
+`@channel` becomes a text that looks the same, but mentions nobody.
+
+A search does not find such a text, and people search for email addresses and labels. So the few
+patterns that no service reads as markup stay unchanged. They are the group `inert` of `_TOKENS`.
 """
 
 import re
@@ -14,19 +17,23 @@ from countersign.presentation.text import truncate
 _TOKENS: Final = re.compile(
     r"""
     (?P<inert>
-        # An email address that is no part of a URL.
+        # An email address. Services turn URLs into links, so it must not continue a URL, as in
+        # https://a@evil.example, or contain "www.", as in www.evil.example@example.com.
         (?<![\w.+@/-]) (?![\w.+@-]*www\.)
         [a-z0-9]+ (?:[._+-][a-z0-9]+)* @
-        # Discord and Matrix find these mentions inside a word, and apprise takes digits for a user.
+        # Even inside a word, Discord reads @everyone and @here as mentions, and Matrix @room.
+        # apprise sends @12345 to Discord as a mention of the user with that ID.
         (?!everyone|here|room\b|[0-9])
         [a-z0-9-]+ (?:\.[a-z0-9-]+)+
+        # It must end here: with a path or a port, as in a@evil.example/sign, it is a URL again.
         (?= ["'] | [.,;:)]* (?:\ |$) )
       | (?<=[a-z0-9]) = (?=[a-z0-9])      # tier=production
       | (?<=\ -) > (?=\ )                 # old -> new
-      | \[ (?=") | (?<=") \] (?![(\[:])   # a list of strings, but no [text](link)
+      | \[ (?=") | (?<=") \] (?![(\[:])   # ["a"], but no Markdown link: ["a"](x), ["a"][x], ["a"]:
     )
     | [#$&*<=>@\[\\\]^_`{|}~]
-    # Within a word, these two make links and emojis.
+    # A colon makes a link or an emoji (https://, :smile:), but not in 12:00 or before a space.
+    # A dot before a letter of any alphabet makes a link (evil.example).
     | :(?=[^\s\d]) | \.(?=(?u:[^\W\d]))
     """,
     re.VERBOSE | re.IGNORECASE | re.ASCII,

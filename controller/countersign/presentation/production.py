@@ -44,7 +44,10 @@ def find_signs_of_production(change_request: RequestView) -> list[tuple[str, str
 
 
 def may_be_production(change_request: RequestView) -> bool:
-    """Also true if an agent may have removed a label, and the history cannot say which."""
+    """Whether the target looks like production, or an agent may have hidden that it does.
+
+    The second case is an update by an agent of which the history cannot say which labels changed.
+    """
     is_unverified = any(not change.key for change in change_request.review.label_changes)
     return is_unverified or bool(find_signs_of_production(change_request))
 

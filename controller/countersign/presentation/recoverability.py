@@ -65,6 +65,8 @@ def assess_recoverability(change_request: RequestView, now: datetime) -> Recover
     retention = change_request.retention
     target = change_request.target
     is_abandoned = change_request.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
+    # Kubernetes has no subresource `erase`. It is our own name for deleting or emptying a Secret
+    # that the history does not record (agent_rules/secrets.py).
     if (target.resource, target.subresource) == ("secrets", "erase"):
         return None if is_abandoned else Recoverability(lost=("the values of this Secret",))
     if not change_request.is_deletion:
@@ -141,8 +143,9 @@ def format_size(size: float) -> str:
 def format_undo_deadline(retention: Retention, outcome: str, now: datetime) -> str:
     """How long the deletion can be undone; "" if it cannot.
 
-    Before the approval, the date is that of a deletion made now; a later one is retained longer.
-    A retention of less than a day has no date, which would promise too much.
+    For a pending request, the date assumes that the deletion happens now. A later deletion is
+    retained until a later date. A retention of less than a day is shown as a duration, since a
+    date would promise the whole day.
     """
     if retention.until:
         return f"until {format_day(retention.until)}"

@@ -146,6 +146,7 @@ class RequestView(NamedTuple):
     """Equal for all rounds of the same change by the same requester."""
     change_lines: tuple[str, ...]
     is_triggered_deletion: bool
+    """Whether it asks for a label or annotation that makes another tool delete the target."""
     volumes: int
     load_balancers: int
     dependents: Dependents
@@ -190,7 +191,10 @@ class RequestView(NamedTuple):
 
     @property
     def is_deletion(self) -> bool:
-        """The deletion of a Countersign resource is displayed as a change, by its lines."""
+        """Whether the request deletes something other than one of our custom resources.
+
+        Deleting one of those is displayed like an update, by the lines of its change.
+        """
         return self.operation == "DELETE" and not self.target.is_countersign_resource
 
     @property
@@ -203,7 +207,10 @@ class RequestView(NamedTuple):
 
     @property
     def is_subresource_access(self) -> bool:
-        """The first line of such a change says what the agent could do."""
+        """Whether the request asks for an `AccessAction` (api/names.py), such as `exec`.
+
+        The first line of such a change says what the agent could do with the approval.
+        """
         return bool(self.target.subresource)
 
     @property
@@ -296,7 +303,10 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
 
 
 def identify_requested_change(document: JsonObject) -> str:
-    """`signatures.statement.Act` has the same fields, but is slow to import."""
+    """Returns a key that is equal for all rounds of the same change by the same requester.
+
+    `signatures.statement.Act` has the same fields, but is slow to import.
+    """
     spec = get_mapping(document, "spec")
     change, target = get_mapping(spec, "change"), {**get_mapping(spec, "target"), "version": ""}
     key = get_string(spec, "requester", "key")
