@@ -9,8 +9,11 @@ from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 _STRING: Final = r'"(?:[^"\\]|\\.)*"'
+# The next two patterns also match whole strings, so that a search skips over them. Otherwise the
+# `//` in "https://example.com" would begin a comment. Only a real comment or comma sets group 1.
 _COMMENT: Final = re.compile(rf"{_STRING}|(//[^\r\n]*|/\*.*?\*/)", re.DOTALL)
 _TRAILING_COMMA: Final = re.compile(rf"{_STRING}|(,)(?=\s*[}}\]])")
+# Matches from the end of the previous member to the start of a value, such as `, "env": `.
 _NAME: Final = re.compile(rf"[\s,]*({_STRING})\s*:\s*")
 
 
@@ -45,27 +48,24 @@ def set_json_value(text: str, keys: Sequence[str], value: str | None) -> str:
 def _set_value_in_object(
     text: str, brace_offset: int, keys: Sequence[str], value: str | None
 ) -> str:
+    """Does the work of `set_json_value` in the object that opens at `brace_offset`."""
     members = _parse_members(text, brace_offset)
     # If a key appears twice, JSON parsers use the last one.
     found = next((each for each in reversed(members) if each.name == keys[0]), None)
     if found is None:
-        return (
-            text
-            if value is None
-            else _set_value_in_object(
-                _insert_empty_member(text, brace_offset, members, keys[0]),
-                brace_offset,
-                keys,
-                value,
-            )
-        )
+        if value is None:
+            return text
+        # Add the missing key, and start again. This time it is found.
+        with_key = _insert_empty_member(text, brace_offset, members, keys[0])
+        return _set_value_in_object(with_key, brace_offset, keys, value)
     if keys[1:]:
+        # Follow the rest of the path in the nested object.
         text = _set_value_in_object(text, found.value, keys[1:], value)
-        return (
-            _set_value_in_object(text, brace_offset, keys[:1], None)
-            if re.match(r"\{\s*\}", text[found.value :])
-            else text
-        )
+        is_nested_object_empty = re.match(r"\{\s*\}", text[found.value :])
+        if is_nested_object_empty:
+            # Remove the nested object too.
+            return _set_value_in_object(text, brace_offset, keys[:1], None)
+        return text
     if value is not None:
         return text[: found.value] + json.dumps(value, ensure_ascii=False) + text[found.end :]
     return _remove_member(text, found)
@@ -79,8 +79,12 @@ def _insert_empty_member(
     The member goes first, so that no existing line needs a new comma.
     """
     outer = _get_line_indent(text, brace_offset)
-    inner = max(_get_line_indent(text, members[0].start) if members else "", outer, key=len)
-    line = f"\n{inner if inner != outer else outer + (outer or '  ')}{json.dumps(name)}: {{}}"
+    first_member_indent = _get_line_indent(text, members[0].start) if members else ""
+    indent = max(first_member_indent, outer, key=len)
+    if indent == outer:
+        # No member shows how deep to indent, so guess: twice the brace's line, or else two spaces.
+        indent = outer + (outer or "  ")
+    line = f"\n{indent}{json.dumps(name)}: {{}}"
     return (
         text[: brace_offset + 1]
         + line
@@ -90,11 +94,16 @@ def _insert_empty_member(
 
 
 def _remove_member(text: str, member: _JsonMember) -> str:
+    """Removes the member and one comma: the one after it, or for a last member the one before it.
+
+    Comments are blanked for the search only, so they stay, and a comma inside one does not count.
+    """
     before, after = text[: member.start], text[member.end :]
     if comma := re.match(r"\s*,", _replace_matches_with_spaces(_COMMENT, after)):
         after = after[: comma.end() - 1] + after[comma.end() :]
     elif (earlier := _replace_matches_with_spaces(_COMMENT, before).rstrip()).endswith(","):
         before = before[: len(earlier) - 1] + before[len(earlier) :]
+    # If the member ended its line, also remove the whitespace before it, to leave no empty line.
     return (before.rstrip() if after.startswith("\n") else before) + after
 
 
@@ -119,4 +128,5 @@ def _to_strict_json(text: str) -> str:
 
 
 def _replace_matches_with_spaces(pattern: re.Pattern[str], text: str) -> str:
+    """Blanks each match that sets group 1. The other matches are strings, which stay unchanged."""
     return pattern.sub(lambda found: re.sub(".", " ", found[0]) if found[1] else found[0], text)

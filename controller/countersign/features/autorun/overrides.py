@@ -22,9 +22,11 @@ _CREDENTIAL_VARIABLE: Final = re.compile(
 # Argo CD's CLI and its MCP servers read these. Requests with them reach Kubernetes as Argo CD's.
 _ARGO_CD_VARIABLE: Final = re.compile(r"ARGO[-_]?CD[-_].*(TOKEN|PASSWORD|API_?KEY)", re.IGNORECASE)
 _ARGO_CD: Final = re.compile(r"(?<![a-z])argo[-_]?cd", re.IGNORECASE)
+# Captures PATH in `--kubeconfig PATH`, `--kube-config=PATH` or `KUBECONFIG="PATH"`.
 _KUBECONFIG_ARGUMENT: Final = re.compile(
     r"""kube-?config["']?[=\s]\s*("[^"]+"|'[^']+'|\S+)""", re.IGNORECASE
 )
+# Matches a path such as `~/.kube/config`, but not the agent's `~/.kube/countersign/kubeconfig`.
 _DOT_KUBE_PATH: Final = re.compile(r"\.kube\b(?!/countersign/kubeconfig)")
 _INHERITED: Final = frozenset({"$KUBECONFIG", "${KUBECONFIG}"})
 _KUBERNETES: Final = re.compile("kube|k8s|helm|flux|argo|openshift", re.IGNORECASE)

@@ -17,6 +17,8 @@ from countersign.kube.errors import CountersignError
 
 _Changes = Mapping[tuple[str, ...], str | None]
 _BOM: Final = "\ufeff"
+# Captures NAME and the value, with its quotes if any, from `export NAME="value"  # comment`.
+# `export` and the comment are optional.
 _VARIABLE: Final = re.compile(
     r"""^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*('[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?:[^#\n]*[^#\s])?).*\n?""",
     re.MULTILINE,
@@ -49,6 +51,7 @@ class ToolSettings:
     def with_values(self, values: _Changes) -> "ToolSettings":
         """Return a copy of the settings with these values set. None removes a key."""
         values = {keys: value for keys, value in values.items() if self.get(keys) != value}
+        # If all lines end with CRLF, edit the text with LF, and convert it back afterwards.
         end = "\r\n" if 0 < self.text.count("\r\n") == self.text.count("\n") else "\n"
         text = self.text.removeprefix(_BOM).replace(end, "\n")
         if self.file.suffix == ".toml":
@@ -63,6 +66,7 @@ class ToolSettings:
         changed = ToolSettings(
             self.file, (_BOM if self.text.startswith(_BOM) else "") + text.replace("\n", end)
         )
+        # Parse the result, and check that the edit has set these values and changed no others.
         is_rest_unchanged = reduce(_set_key_path_to_none, values, changed.get(())) == reduce(
             _set_key_path_to_none, values, self.get(())
         )

@@ -57,6 +57,8 @@ def get_cached_credential(
             known = CachedCredential(**json.loads(file.read() if file else ""))
         askers = {each: at for each, at in known.askers.items() if now() - at < _RETRY_WINDOW}
         previous_failure = known.failure
+        # Fetch if the entry has expired, or if a caller asks again: its token may have been
+        # rejected. For a repeated call, an entry that was only just fetched is not fetched again.
         if not known.since <= now() < known.until or (
             caller_id in askers and now() - known.since > _RETRY_WINDOW
         ):

@@ -72,6 +72,7 @@ def render_is_agent_shell_function() -> str:
     """
     lines = [f"case ${{{PERSON_VARIABLE}:-0}} in 1) return 1 ;; esac"]
     for _, name, pattern in _iter_tool_variables():
+        # Without a pattern, the line is: case ${NAME:-0} in 0|false|...) ;; *) return 0 ;; esac
         fits = pattern or f"{'|'.join(_FALSE_VALUES)}) ;; *"
         lines.append(f"case ${{{name}:-0}} in {fits}) return 0 ;; esac")
     return "\n  ".join(["is_agent() {", *lines, "return 1"]) + "\n}"
