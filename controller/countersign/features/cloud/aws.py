@@ -47,6 +47,7 @@ def verify_aws_session(account: CloudAccount, environment: Mapping[str, str]) ->
             f"AWS denied the token of {account}: {answer.findtext('.//{*}Code')}: {answer.findtext('.//{*}Message')}\n"
             f"Ask the platform team to check the role's trust policy: {MANUAL}agents/cloud-access.md#set-up-aws"
         )
+    # Test the role's limit: AWS must deny a session that is longer than the registered duration.
     longer = max(int(account.session.total_seconds()) + 1, _SHORTEST)
     if (
         not account.unsigned

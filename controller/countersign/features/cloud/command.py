@@ -232,7 +232,8 @@ def _read_what_command_will_do(
     """Returns the command's intent, which reviewers will see.
 
     OpenTofu calls its key provider, such as AWS KMS, before it reads a plan. So if a plan cannot be
-    read without credentials, this retries with those of each planner account.
+    read without credentials, this retries with those of each *planner*: a cloud account that
+    requires no approval (`_find_approval_free_cloud_accounts`).
 
     Raises CountersignError.
     """

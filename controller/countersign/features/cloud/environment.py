@@ -85,6 +85,8 @@ def build_cloud_token_variables(
     """
     token, cloud = str(folder / TOKEN_FILE), detect_cloud_provider(account.role)
     if cloud is CloudProvider.AWS:
+        # AWS allows 2 to 64 of these characters in a session's name. For example, the username
+        # `system:serviceaccount:agents:kiro` becomes `agents.kiro`.
         session = re.sub(
             "[^-A-Za-z0-9_+=,.@]", ".", username.removeprefix("system:serviceaccount:")
         )[-64:].ljust(2, ".")

@@ -34,6 +34,7 @@ from countersign.features.cloud.plan_file import (
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError
 
+# Matches program names such as `terraform`, `tofu`, `terraform_1.9.5` and `opentofu.exe`.
 _TERRAFORM: Final = re.compile(r"(terraform|(open)?tofu)([-_]?v?[0-9.]+)?(\.exe)?", re.IGNORECASE)
 _OPTIONS_WITH_VALUE: Final = re.compile(
     "--?(backup|deprecation|exclude(-file)?|invoke|json-into|lock-timeout|parallelism|replace|state(-out)?|target(-file)?|var(-file)?)"
@@ -42,6 +43,7 @@ _OPTIONS_WITH_VALUE: Final = re.compile(
 _STATEFUL_RESOURCE_TYPE: Final = re.compile(
     "_(backup|bucket|cluster|database|db|disk|dynamodb|file_system|kms|rds|snapshot|vault|volume|zone)(_|$)"
 )
+# Matches names such as `--password`, `API_KEY` and `-var`, but not `--secret-id`.
 _SECRET_ARGUMENT: Final = re.compile(
     "passw|passphrase|secret(?!-id|smanager)|token|credential|(private|api|access).?key|^--?(var|value)$",
     re.IGNORECASE,
@@ -61,7 +63,11 @@ class UnreadablePlanError(CountersignError):
 
 
 def derive_what_command_will_do(command: Sequence[str], environment: Mapping[str, str]) -> Intent:
-    """Raises CountersignError if the command applies a plan that cannot be read."""
+    """Returns a summary of the saved plan that the command applies, or else its command line.
+
+    Both come with the *scope*: the folder, Terraform state and variables that select the resources
+    that the command acts on. Raises CountersignError if the plan cannot be read.
+    """
     folder = _resolve_working_dir(command)
     settings = " ".join(
         f"{name}={environment[name]}" for name in _TARGET_VARIABLES if name in environment
@@ -242,6 +248,7 @@ def _classify_plan_action(terraform_actions: set[str]) -> str | None:
 
 
 def _redact_secret_arguments(arguments: Sequence[str]) -> Iterator[str]:
+    """For example, yields `--password HIDDEN` for `--password x`, `TOKEN=HIDDEN` for `TOKEN=x`."""
     for before, word in pairwise(["", *arguments]):
         name, equals, _ = word.partition("=")
         if (

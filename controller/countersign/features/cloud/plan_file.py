@@ -21,6 +21,7 @@ _STATE_LOCATION_KEYS: Final = (
     *("bucket", "workspace_key_prefix", "prefix", "key", "path", "workspace_dir"),
     *("namespace", "secret_suffix", "schema_name"),
 )
+# Matches `user:password@` and `?token=x` in `https://user:password@host/state?token=x`.
 _URL_SECRETS: Final = re.compile(r"(?<=://)[^/]*@|\?.*")
 # protobuf field numbers in Terraform's Plan and Backend messages
 _BACKEND, _TYPE, _CONFIG, _WORKSPACE = 13, 1, 2, 3
@@ -112,6 +113,8 @@ def _iter_protobuf_fields(message: bytes) -> Iterator[tuple[int, bytes]]:
 
 def _find_msgpack_string(packed: bytes, key: str) -> str:
     """The string under this key in MessagePack, at any depth; "" if there is none."""
+    # A string of up to 31 bytes begins with the byte 0xA0 + its length. A longer one begins with
+    # 0xD9 and one byte of length, or with 0xDA and two. A map's value directly follows its key.
     name = re.escape(bytes([0xA0 + len(key)]) + key.encode())
     found = re.search(name + rb"(?:([\xa0-\xbf])|\xd9(.)|\xda(..))", packed, re.DOTALL)
     if not found:
