@@ -84,6 +84,7 @@ class AddressChangeReconciler:
             if not delivery.pending
         )
         if settled:
+            # `^` adds the new addresses and drops the removed ones, once their delivery has ended.
             await self._secret.save_addresses(self._known ^ settled)
             self._known ^= settled
             self._pending_deliveries = {

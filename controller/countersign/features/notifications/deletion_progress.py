@@ -13,7 +13,11 @@ from countersign.kube.document import get_mapping, get_string, parse_json, rende
 from countersign.kube.times import parse_optional_time, parse_time, render_time
 
 NO_ACCIDENT: Final = 0
-"""The round of an approved deletion. It is stored, since the approval may expire before the copies."""
+"""The round of an approved deletion, which is never announced.
+
+It is stored, since the approval may expire before the deletion's history entries do. The deletion
+would then look like an *accident*: one that nobody approved.
+"""
 
 _log: Final = logging.getLogger(__name__)
 
@@ -52,7 +56,7 @@ def render_progress(progress: DeletionProgress) -> str:
 
 
 def parse_progress(text: str) -> DeletionProgress:
-    """After a damaged text, all addresses count as new."""
+    """Parses what `render_progress` wrote. If the text is damaged, all addresses count as new."""
     if not text:
         return DeletionProgress()
     try:

@@ -80,7 +80,10 @@ class DeletionNotificationReconciler:
                 self._saved = text
 
     def _follow_deliveries(self, progress: DeletionProgress, now: datetime) -> None:
-        """What the outbox gives up is queued again, since the address's progress stays."""
+        """Sends the messages that are due, and advances the progress of each address that got one.
+
+        If the outbox gives a message up, the progress stays, so `_queue_messages` queues it again.
+        """
         for digest in self._queued.keys() - progress.addresses.keys():
             self._queued.pop(digest)[0].pending.clear()
         self._outbox.flush(now)

@@ -20,6 +20,7 @@ ON_DELETION: Final = "on_deletion"
 _TEAM_PREFIX: Final = "team_"
 # Characters that are not allowed in a Secret's key
 _INVALID_KEY_CHARS: Final = re.compile(r"[^-._a-zA-Z0-9]")
+# Splits `mailto://HOST?to=A,B&from=C` around `A,B`. It matches no URL that has `cc=` or `bcc=`.
 _MAIL_URL: Final = re.compile(
     r"(?P<before>mailtos?://(?!.*[?&]b?cc=).*[?&]to=)(?P<people>[^&]*)(?P<after>.*)", re.IGNORECASE
 )
