@@ -2,6 +2,8 @@
 
 It runs after each change of identities or of their roles and bindings, and once a minute, since
 other authorizers do not announce changes. See docs/security/check-for-bypasses.md.
+
+The status has the condition `Held`. It is True if the agent cannot bypass Countersign directly.
 """
 
 import asyncio
@@ -169,6 +171,8 @@ class PostureReconciler:
         name, now = identity.meta.name, self._clock.monotonic()
         by_rbac = await self._assess_agent_if_inputs_changed(identity, rbac, posture_context)
         asked = self._review_results.get(name)
+        # Send the SubjectAccessReviews if RBAC has changed what the agent may do (`not known`).
+        # Repeat them in the next pass, since the first answers may be stale, and then each PERIOD.
         known = asked is not None and asked.rbac_posture == by_rbac
         is_due = (
             asked is not None
