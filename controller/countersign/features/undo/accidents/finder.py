@@ -105,7 +105,10 @@ class HistoryAccidentFinder:
         ]
 
     def _list_last_attempts(self) -> list[HistoryEntry]:
-        """An object of unknown age counts as long-lived."""
+        """Returns the last attempt to delete each namespace, PVC or CRD of at least `min_age`.
+
+        An object of unknown age counts as old enough.
+        """
         attempts = [
             entry
             for entry in self._list_deletions()
@@ -119,7 +122,11 @@ class HistoryAccidentFinder:
         ]
 
     def _is_read_due(self, entry: HistoryEntry, now: datetime) -> bool:
-        """The pause doubles while an object is still there."""
+        """Whether it is time for another live read of this entry's object.
+
+        The pause equals the time from the attempt to the last read, so it doubles with each read,
+        from `_SETTLING_TIME` up to `_LONGEST_PAUSE`.
+        """
         last = max(entry.at, self._read_at or entry.at)
         return now - last >= min(max(last - entry.at, _SETTLING_TIME), _LONGEST_PAUSE)
 
@@ -157,11 +164,17 @@ class HistoryAccidentFinder:
         return Cascades(drop_second_copies(entries))
 
     def _is_covered_by_approval(self, entry: HistoryEntry) -> bool:
-        """A deletion record also covers what a tool deletes because of an approved change."""
+        """Whether a deletion record includes this deletion, even if its entry is an `always` one.
+
+        A deletion record also covers what a tool deletes because of an approved change.
+        """
         ordinary = entry._replace(always=False)
         return any(record.includes(ordinary) for record in self._retention_store.records.values())
 
 
 def _get_key(entry: HistoryEntry) -> str:
-    """The end of a UID is random, and thousands of such keys fit into an annotation."""
+    """Returns a short key for the deleted object: the end of its UID, which is random.
+
+    The notifications store thousands of these keys in one annotation.
+    """
     return entry.uid[-_KEY_LENGTH:]

@@ -157,7 +157,10 @@ class AdmissionObjectCopyReconciler:
 
 
 def _summarize_object(kind: str, document: JsonObject) -> _WatchedObject:
-    """It must not raise: that would break the watches that restore our own admission objects."""
+    """Return what is needed to copy the object once it is deleted.
+
+    This must not raise: that would break the watches that restore our own admission objects.
+    """
     created = parse_optional_time(get_string(document, "metadata", "creationTimestamp"))
     compressed = b""
     if not get_list(document, "metadata", "ownerReferences"):

@@ -90,7 +90,11 @@ class AlwaysRecorder:
         await asyncio.gather(*self._queue)
 
     def _draft_entry(self, request: Request, snapshot: Snapshot) -> Draft | None:
-        """The webhook entries have selected the namespace, or the cluster-scoped object."""
+        """Return the deletion's entry, or None if this module must not record the request.
+
+        It does not check `recordDeletions`, since the webhook entries have already selected the
+        namespace, or the cluster-scoped object.
+        """
         if request.operation is not Operation.DELETE or request.dry_run:
             return None
         place = locate_object(request)

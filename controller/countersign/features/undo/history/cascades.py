@@ -18,7 +18,7 @@ _LONGEST_REQUEST: Final = timedelta(minutes=1)
 
 
 def drop_second_copies(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
-    """Leaves out what `recordDeletions: Always` has recorded although the history has it anyway."""
+    """Drops each entry of `recordDeletions: Always` whose deletion also has an ordinary entry."""
     ordinary = {
         (each.uid, each.username): each
         for each in sorted(entries, key=lambda each: each.at)
@@ -58,6 +58,7 @@ class Cascades:
                 self.roots.append(entry)
 
     def _find_cause(self, entry: HistoryEntry) -> HistoryEntry | None:
+        """Return the deletion of an owner or of the namespace that caused this one, or None."""
         is_by_kubernetes = not entry.author
         # The objects of a CRD have its time, and have it as their last owner.
         earliest = -_CLOCK_SKEW if is_by_kubernetes or entry.is_cluster_copy else timedelta()

@@ -89,7 +89,10 @@ class CopyRule:
         return any(each.mode is Mode.ENFORCE and each.keep_deleted for each in environments)
 
     async def applies_to(self, request: Request, snapshot: Snapshot) -> bool:
-        """If the history does not show who created the object, it counts as somebody else's."""
+        """Whether a write that the rule `covers` destroys or endangers somebody else's object.
+
+        An object counts as somebody else's if its creator is unknown, or if the agent is shared.
+        """
         if not self.covers(request, snapshot) or is_helm_release_record(request):
             return False
         if not (

@@ -60,7 +60,11 @@ def identify_destroyed_part(request: Request) -> str:
 
 
 def _destroys_value(field: JsonObject) -> bool:
-    """Nobody needs a copy to scale back, or to switch something on or off again."""
+    """Whether the update overwrote or removed a value that only a copy could restore.
+
+    Nobody needs a copy to scale back, or to switch something on or off again. Metadata and the
+    annotation of `kubectl rollout restart` do not count either.
+    """
     if "old" not in field or isinstance(field["old"], bool):
         return False
     return field["path"][0] != "metadata" and field["path"] not in (_REPLICAS, _RESTARTED_AT)
@@ -97,5 +101,8 @@ def becomes_ephemeral(request: Request) -> bool:
 
 
 def is_helm_release_record(request: Request) -> bool:
-    """Nobody can change the type of a stored Secret, unlike its name and labels."""
+    """Whether the request changes or deletes a Secret in which Helm stores a release.
+
+    It checks the type, which nobody can change on a stored Secret, unlike its labels.
+    """
     return request.kind == SECRETS and get_string(request.old_object, "type") == _HELM_RELEASE_TYPE

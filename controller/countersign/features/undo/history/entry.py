@@ -5,7 +5,8 @@ Later versions must be able to read this format
 
 An entry is a ConfigMap. Its annotation says who changed what, and its data has the body. A body
 that not every reader of ConfigMaps may see is `sealed`: it is stored in a Secret of the same name.
-So the operator and people on call can list the history without permission to read Secrets.
+Countersign does not encrypt it. Since the header stays in the ConfigMap, the operator and people on
+call can list the history without permission to read Secrets.
 """
 
 import base64
@@ -140,12 +141,14 @@ class HistoryEntry(NamedTuple):
     change. `terminating` means that somebody other than a built-in controller deleted the object
     while its namespace was being deleted. `owners` are UIDs. `size` is that of the compressed body.
     `lost` says why there is no body, or is "".
+    `sealed` means that the body is stored in a Secret, and not that it is encrypted.
 
     `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
     `has_gap` means that a later update of this object by the same agent was evicted.
     `subresource` says what a CONNECT opened, such as "exec". A header without the key
     `subresource` does not say.
-    `always` means that `recordDeletions: Always` recorded it (always.py).
+    `always` means that this entry was written because an environment has
+    `recordDeletions: Always` (always.py). The same deletion may also have an ordinary entry.
     `is_approved` marks the target of an approved deletion, which has no deletion record if the
     operator was down. A header without the key `approved` may still be that of such a target, if
     it was written before approvals were marked.

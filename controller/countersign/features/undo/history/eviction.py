@@ -21,6 +21,8 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.kube.document import JsonObject, get_string_map
 
+# The names of the pools. SIGNED has the entries of approved deletions, and UPDATES also has
+# creations. The entries of `recordDeletions: Always` have the pool ALWAYS.
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
 CONNECTIONS: Final = "connections"
 BY_NAMESPACE: Final = "namespaces"
@@ -78,7 +80,7 @@ def compute_entry_storage_cost(entry: HistoryEntry, limits: HistoryLimits) -> in
     """
     return max(
         entry.size + _OBJECT_OVERHEAD * (2 if entry.sealed else 1),
-        -(-limits.max_bytes // limits.max_entries),
+        -(-limits.max_bytes // limits.max_entries),  # a division that rounds up
     )
 
 

@@ -207,6 +207,7 @@ def _bridge_gap(first_copy: RecordedChange, next_version: JsonObject) -> Recorde
 
 
 def _exceeds_object_generation(attempted_update: RecordedChange, generation: int | None) -> bool:
+    """Whether the update would have raised the generation beyond that of the next known version."""
     return bool(generation) and max(get_list(attempted_update.body, "generation"), default=0) > (
         generation or 0
     )
@@ -228,6 +229,7 @@ def _score_update_against_next_version(
 
 
 def _is_retry_of_update(later_update: RecordedChange, earlier_update: RecordedChange) -> bool:
+    """Whether the same user later wrote again all the values that the earlier update wrote."""
     asked, again = (
         {
             (str(field["path"]), get_string(field, "became"))

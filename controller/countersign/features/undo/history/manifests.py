@@ -22,7 +22,7 @@ from countersign.kube.times import render_time
 _SET_BY_CLUSTER: Final = (
     "kubernetes.io/metadata.name",
     "kubernetes.io/service-account.uid",
-    # with the annotation `bind-completed`, a restored PVC would get the phase Lost
+    # `bind-completed` and `bound-by-controller`. With the first, a restored PVC would become Lost.
     "pv.kubernetes.io/b",
     "volume.kubernetes.io/",
     "volume.beta.kubernetes.io/storage-provisioner",

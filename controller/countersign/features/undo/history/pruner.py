@@ -1,6 +1,10 @@
 """Deletes history entries that have expired, or that must be evicted to stay within the size limit.
 
 It reads only their metadata.
+
+It never evicts a *first copy*: the entry that saves what an agent destroyed of an object that it
+did not create. Each agent's first copies may fill a part of the store, its *share*. shares.py
+defines both, and this module publishes for the webhook which agents' shares are full.
 """
 
 from collections import defaultdict

@@ -123,8 +123,9 @@ class HistoryRecorder:
     ) -> bool:
         """Wait up to `max_seconds` until the operator has prepared an approved deletion.
 
-        It writes the deletion record only while the target exists. A deletion that cascades cannot
-        begin before that. Any other waits half as long, and then goes on without the operator.
+        The operator writes the deletion record only while the target exists. A deletion that
+        cascades is denied until the operator is ready. Any other deletion waits only half as long,
+        and then goes on without the operator.
         Return False if no wait was needed.
         """
         if not _is_approved_non_dry_run_deletion(approved_request, request):
@@ -251,7 +252,8 @@ class HistoryRecorder:
         has_period = _has_retention_period(request, snapshot)
         if not (has_period or is_approved or is_controller or is_aside):
             return ""
-        # The plugin that sets this label replaces the object next, and stops at an error.
+        # The plugin that sets LABEL_ASIDE replaces the object next, and stops at an error. What it
+        # replaces is the new object of this update, so fail now if that is too large to be copied.
         is_aside_update = is_aside and request.operation is Operation.UPDATE
         if is_aside_update and not pack_body({"object": request.object}):
             raise CannotDecideError(TOO_LARGE)

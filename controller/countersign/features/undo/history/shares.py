@@ -33,7 +33,10 @@ _READ_TIMEOUT: Final = 0.5
 
 
 def select_first_copies(entries: Iterable[HistoryEntry]) -> list[HistoryEntry]:
-    """Of several deletions of one object, the last is the first copy, since the others failed."""
+    """Return the oldest entry for each agent, object and destroyed part.
+
+    For deletions it is the newest entry instead, since the earlier attempts must have failed.
+    """
     oldest_first = sorted(entries, key=lambda entry: entry.at)
     # The webhook may have looked for the entry of a creation just before it was written.
     created = {(entry.author, entry.uid) for entry in oldest_first if entry.operation == CREATE}

@@ -28,6 +28,7 @@ one object.
 _LABEL: Final = "[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
 _DOMAIN: Final = rf"{_LABEL}(?:\.{_LABEL}){{0,30}}"
 # The API server decodes a path before it routes it, so escaping a slash does not make it harmless.
+# This matches any name without `/`, `%` and lone surrogates, except `.` and `..`.
 _OBJECT_NAME: Final = r"(?!\.\.?\Z)[^/%\ud800-\udfff]{1,4096}"
 _VERBS_IN_PATHS: Final = ("proxy", "watch")
 _MAX_VERSION_LENGTH: Final = 256

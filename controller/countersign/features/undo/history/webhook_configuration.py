@@ -328,6 +328,7 @@ def _build_approved_deletion_webhooks(
     namespaces = sorted(approved_deletions.namespaces - ours)
     uids = quote_string_list(sorted(approved_deletions.owners))
     owners = "oldObject.metadata.?ownerReferences.orValue([])"
+    # Matches every object except the pods and ReplicaSets that a controller would recreate.
     lasting = negate(
         join_with_and(
             'request.resource.resource in ["pods", "replicasets"]',
@@ -497,6 +498,7 @@ def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
         for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEADER_KEY, ANNOTATION_UNUSED)
     )
     parts = ("?data", "?binaryData", "metadata.?labels", "metadata.?ownerReferences", *notes)
+    # Matches a deletion, and an update of any of these parts.
     ends = join_with_or(
         build_operation_in_cel("DELETE"), *(f"object.{part} != oldObject.{part}" for part in parts)
     )

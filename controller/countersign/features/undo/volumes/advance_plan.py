@@ -117,7 +117,10 @@ def _begin_retention(volume: Volume, period: timedelta) -> AdvanceRetention:
 
 
 def _follow_claim(retention: AdvanceRetention, volume: Volume) -> AdvanceRetention:
-    """A volume that is bound to another PVC, as after `undo`, is nobody's own work."""
+    """Points the annotation to the volume's current PVC, if that has changed, as after `undo`.
+
+    The volume is then nobody's own work, so `creator` is cleared.
+    """
     if retention.uid == volume.claim_uid:
         return retention
     return retention._replace(

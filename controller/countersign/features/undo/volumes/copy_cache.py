@@ -54,7 +54,7 @@ class CopyCache:
         return copy
 
     def get_last_seen(self, namespaced_name: str, uid: str) -> Copy | None:
-        """The same, even if the object was recently deleted."""
+        """Like `get_existing`, but it also finds an object that was recently deleted."""
         return self.get_existing(namespaced_name, uid) or self._deleted.get((namespaced_name, uid))
 
     def get_deletion_time(self, uid: str) -> datetime | None:
@@ -62,7 +62,10 @@ class CopyCache:
         return self._deletion_times.get(uid)
 
     def may_update(self, uid: str, changed: Iterable[Copy] = ()) -> bool:
-        """Whether the volume or record with this UID may be written for changed copies now."""
+        """Whether the volume or record with this UID may be written for changed copies now.
+
+        A few writes are allowed in each period. The last state of a deleted object is exempt.
+        """
         if self._clock.monotonic() - self._period_began > _PERIOD_SECONDS:
             self._period_began = self._clock.monotonic()
             self._updates.clear()

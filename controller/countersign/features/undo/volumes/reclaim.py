@@ -19,7 +19,10 @@ from countersign.kube.document import Json
 
 class ReclaimReason(Enum):
     DEADLINE = auto()
-    """A bound volume has none while an environment retains it always (advance_plan.py)."""
+    """The retention period may have ended. `plan_reclaim` checks whether it has.
+
+    A bound volume has no deadline while `retainVolumes: Always` covers it (advance_plan.py).
+    """
     UNUSED_APPROVAL = auto()
     """The approval has ended, and a live read shows that the volume's PVC is not being deleted."""
     CAP = auto()

@@ -119,8 +119,11 @@ class DeletionRecord(NamedTuple):
     """The UIDs of the namespaces into which `undo` restores the data."""
     undone_at: datetime | None = None
     is_discarded: bool = False
+    """Whether a person has asked the operator to delete the retained data now."""
     is_revoked: bool = False
+    """Whether `undo` has reverted a deletion under this approval, which ends the approval."""
     is_unused: bool = False
+    """Whether the approval of a namespace's deletion ended while the namespace still existed."""
 
     @property
     def kind(self) -> RecordKind:
@@ -160,7 +163,7 @@ class DeletionRecord(NamedTuple):
         return sorted({*found, self.target.effective_namespace} - {""})
 
     def has_ended(self, now: datetime) -> bool:
-        """While an undo is unfinished, the retention lasts a day longer than `until`."""
+        """Whether the retention is over: at `until`, or a day later while an undo is unfinished."""
         if self.restoring_into and not self.is_undone:
             return now - _UNDO_GRACE_PERIOD >= self.until
         return now >= self.until

@@ -60,7 +60,7 @@ class RecordLifecycleReconciler:
         self._ended_unexecuted_at: dict[str, datetime] = {}
 
     def was_record_recently_discarded(self, name: str) -> bool:
-        """If somebody has just discarded a record, its volumes must not be retained again yet."""
+        """Whether the record was discarded so recently that its volumes must stay unretained."""
         discarded_at = self._discarded.get(name)
         return discarded_at is not None and self._clock.now() - discarded_at < _PAUSE_AFTER_DISCARD
 

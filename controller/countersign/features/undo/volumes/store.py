@@ -353,7 +353,7 @@ async def run_in_order(values: Iterable[T], action: Callable[[T], Awaitable[obje
 
 
 async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[R]]) -> list[R]:
-    """The same, but concurrently. Returns the results."""
+    """Like `run_in_order`, but it runs several actions concurrently, and returns the results."""
     results: list[R | BaseException] = []
     for start in range(0, len(values), _MAX_CONCURRENT_WRITES):
         batch = values[start : start + _MAX_CONCURRENT_WRITES]
@@ -363,6 +363,6 @@ async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[R]
 
 
 def _raise_worst(errors: Sequence[BaseException]) -> None:
-    """An expected error must not hide a bug."""
+    """Raises one of the errors, if any. An unexpected one wins, since it may show a bug."""
     if errors:
         raise min(errors, key=lambda error: isinstance(error, CountersignError))
