@@ -34,6 +34,10 @@ SESSION_LIFETIME: Final = timedelta(days=30)
 _CHALLENGE_LIFETIME: Final = timedelta(minutes=5)
 """How long somebody may take to touch their passkey."""
 _COOKIE_FIELDS: Final = 5
+"""A cookie is REVIEWER.TIME.CLIENT_DATA.AUTHENTICATOR_DATA.SIGNATURE.
+
+Dots separate the fields, so each dot in the Reviewer's name is written as `~`.
+"""
 
 
 def build_sign_in_text(host: str, timestamp: str) -> bytes:

@@ -184,6 +184,8 @@ class PageRenderer:
                 for request in requests
                 if _must_reviewer_type_target_name(request, now, in_batch=is_batch)
             },
+            # page.js polls /states, and refreshes a single request's page when this changes.
+            # A batch's page ignores it, so the first request is enough.
             version=first.resource_version,
             text=build_text_to_sign(change_requests),
             challenges=_encode_challenges(change_requests, verdicts),
