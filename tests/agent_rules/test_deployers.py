@@ -114,7 +114,7 @@ def test_harmless_updates_of_gitops_objects_are_allowed(asked):
 
 
 @pytest.fixture
-def kept():
+def harness():
     made = HistoryHarness()
     grant_permission(made.story, "persistentvolumeclaims", "delete")
     return made
@@ -124,65 +124,69 @@ def build_generation(generation, **spec):
     return {"metadata": {"name": "shop", "uid": "1", "generation": generation}, "spec": spec}
 
 
-def send_write(kept, plural, old, new):
+def send_write(harness, plural, old, new):
     operation = Operation.UPDATE if old else Operation.CREATE
-    request = kept.world.build_admission_request(
+    request = harness.world.build_admission_request(
         KIRO_USER, operation, plural, "shop", namespace="payments", old=old, new=new
     )
-    return kept.story.main.ask(request, rules=True)
+    return harness.story.main.ask(request, rules=True)
 
 
-def create_source_consumer(kept, plural="kustomizations", name="one", namespace="payments", **spec):
-    kept.world.create(plural, name, namespace=namespace, spec=spec)
+def create_source_consumer(
+    harness, plural="kustomizations", name="one", namespace="payments", **spec
+):
+    harness.world.create(plural, name, namespace=namespace, spec=spec)
 
 
-def change_source_branch(kept, name="empty"):
+def change_source_branch(harness, name="empty"):
     return send_write(
-        kept, "gitrepositories", build_generation(1), build_generation(2, ref={"branch": name})
+        harness, "gitrepositories", build_generation(1), build_generation(2, ref={"branch": name})
     )
 
 
-def test_changing_a_flux_source_is_checked_against_the_most_privileged_object_that_uses_it(kept):
-    create_source_consumer(kept, name="unrelated", sourceRef={**GIT, "name": "other"})
-    create_source_consumer(kept, name="weak", sourceRef=GIT, serviceAccountName="weak")
-    assert change_source_branch(kept).allowed
-    create_source_consumer(kept, sourceRef=GIT, serviceAccountName="cleaner")
-    assert kept.story.sign(get_change_request_name(change_source_branch(kept))).allowed
-    assert change_source_branch(kept).reason is Reason.APPROVED
-    assert change_source_branch(kept, "another").reason is Reason.PENDING
-    create_source_consumer(kept, "helmcharts", "chart", sourceRef=GIT)
+def test_changing_a_flux_source_is_checked_against_the_most_privileged_object_that_uses_it(harness):
+    create_source_consumer(harness, name="unrelated", sourceRef={**GIT, "name": "other"})
+    create_source_consumer(harness, name="weak", sourceRef=GIT, serviceAccountName="weak")
+    assert change_source_branch(harness).allowed
+    create_source_consumer(harness, sourceRef=GIT, serviceAccountName="cleaner")
+    assert harness.story.sign(get_change_request_name(change_source_branch(harness))).allowed
+    assert change_source_branch(harness).reason is Reason.APPROVED
+    assert change_source_branch(harness, "another").reason is Reason.PENDING
+    create_source_consumer(harness, "helmcharts", "chart", sourceRef=GIT)
     create_source_consumer(
-        kept,
+        harness,
         "helmreleases",
         namespace="other",
         chartRef={**GIT, "kind": "HelmChart", "name": "chart"},
     )
-    assert "It is used by helmreleases/one in other" in change_source_branch(kept).message
-    assert send_write(kept, "gitrepositories", None, build_generation(1)).reason is Reason.FORBIDDEN
+    assert "It is used by helmreleases/one in other" in change_source_branch(harness).message
+    assert (
+        send_write(harness, "gitrepositories", None, build_generation(1)).reason is Reason.FORBIDDEN
+    )
 
 
 GENERATED = {"kind": "ExternalArtifact", "name": "bundle"}
 
 
 @pytest.mark.parametrize("link", ["the generator's spec", "the artifact's sourceRef"])
-def test_source_behind_an_artifact_generator_counts_as_used(kept, link):
-    create_source_consumer(kept, sourceRef=GENERATED)
+def test_source_behind_an_artifact_generator_counts_as_used(harness, link):
+    create_source_consumer(harness, sourceRef=GENERATED)
     # With a pathPattern, only the ExternalArtifact itself has its name.
     name = "bundle" if link == "the generator's spec" else "{app}"
-    create_source_consumer(kept, "artifactgenerators", sources=[GIT], artifacts=[{"name": name}])
+    create_source_consumer(harness, "artifactgenerators", sources=[GIT], artifacts=[{"name": name}])
     if link == "the artifact's sourceRef":
         generator = {"kind": "ArtifactGenerator", "name": "one"}
-        create_source_consumer(kept, "externalartifacts", "bundle", sourceRef=generator)
-    denial = change_source_branch(kept).message
+        create_source_consumer(harness, "externalartifacts", "bundle", sourceRef=generator)
+    denial = change_source_branch(harness).message
     assert "It is used by kustomizations/one in payments. Denied because of: spec.ref." in denial
 
 
-def test_agent_cannot_point_a_generator_at_an_artifact_that_flux_deploys(kept):
-    create_source_consumer(kept, sourceRef=GENERATED)
+def test_agent_cannot_point_a_generator_at_an_artifact_that_flux_deploys(harness):
+    create_source_consumer(harness, sourceRef=GENERATED)
     unused = build_generation(1, artifacts=[{"name": "other"}])
     used = build_generation(2, artifacts=[{"name": "bundle"}])
-    assert send_write(kept, "artifactgenerators", None, unused).allowed
-    assert send_write(kept, "artifactgenerators", unused, used).reason is Reason.FORBIDDEN
+    assert send_write(harness, "artifactgenerators", None, unused).allowed
+    assert send_write(harness, "artifactgenerators", unused, used).reason is Reason.FORBIDDEN
 
 
 @pytest.mark.parametrize(
@@ -214,29 +218,29 @@ def test_denial_names_the_field(asked, words):
     assert_denied_everywhere(asked, words)
 
 
-def test_request_to_deploy_as_a_privileged_account_also_shows_the_unchanged_spec_fields(kept):
+def test_request_to_deploy_as_a_privileged_account_also_shows_the_unchanged_spec_fields(harness):
     old, new = (
         build_generation(1, serviceAccountName=each, path="empty") for each in ("weak", "cleaner")
     )
-    assert kept.story.sign(
-        get_change_request_name(send_write(kept, "kustomizations", old, new))
+    assert harness.story.sign(
+        get_change_request_name(send_write(harness, "kustomizations", old, new))
     ).allowed
-    assert 'spec.path: absent -> "empty"' in kept.world.list_change_requests()[0].change.lines
-    assert send_write(kept, "kustomizations", old, new).reason is Reason.APPROVED
+    assert 'spec.path: absent -> "empty"' in harness.world.list_change_requests()[0].change.lines
+    assert send_write(harness, "kustomizations", old, new).reason is Reason.APPROVED
 
 
-def resume_kustomization(kept, generation):
+def resume_kustomization(harness, generation):
     return send_write(
-        kept,
+        harness,
         "kustomizations",
         build_generation(generation, suspend=True),
         build_generation(generation + 1),
     )
 
 
-def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_it(kept):
+def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_it(harness):
     def record_update(old, new, by=KIRO):
-        kept.show("UPDATE", "kustomizations", old, new, by)
+        harness.send_review("UPDATE", "kustomizations", old, new, by)
 
     record_update(build_generation(1), build_generation(2, suspend=True))
     # the API server may call the webhook twice
@@ -244,40 +248,40 @@ def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_i
     record_update(
         build_generation(2, suspend=True), build_generation(3, suspend=True, interval="1m")
     )
-    assert len(kept.changes()) == 3
-    assert resume_kustomization(kept, 2).allowed
-    assert resume_kustomization(kept, 3).allowed
+    assert len(harness.changes()) == 3
+    assert resume_kustomization(harness, 2).allowed
+    assert resume_kustomization(harness, 3).allowed
     # A person has resumed it (generation 4) and suspended it again (5). The agent's later edit does
     # not make that the agent's suspension.
     record_update(
         build_generation(5, suspend=True), build_generation(6, suspend=True, interval="2m")
     )
-    assert resume_kustomization(kept, 5).reason is Reason.PENDING
-    assert kept.story.sign(get_change_request_name(resume_kustomization(kept, 6))).allowed
-    assert resume_kustomization(kept, 6).reason is Reason.APPROVED
+    assert resume_kustomization(harness, 5).reason is Reason.PENDING
+    assert harness.story.sign(get_change_request_name(resume_kustomization(harness, 6))).allowed
+    assert resume_kustomization(harness, 6).reason is Reason.APPROVED
 
 
 @pytest.mark.parametrize("flag", ["prune", "allowEmpty"])
-def test_turning_automated_sync_on_with_pruning_always_requires_approval(kept, flag):
+def test_turning_automated_sync_on_with_pruning_always_requires_approval(harness, flag):
     automated = build_generation(1, syncPolicy={"automated": {}})
     manual = build_generation(2)
-    kept.show("UPDATE", "applications", automated, manual, KIRO)
-    assert send_write(kept, "applications", manual, automated).allowed
+    harness.send_review("UPDATE", "applications", automated, manual, KIRO)
+    assert send_write(harness, "applications", manual, automated).allowed
     pruning = build_generation(3, syncPolicy={"automated": {flag: True}})
-    request = get_change_request_name(send_write(kept, "applications", manual, pruning))
-    assert kept.story.sign(request).allowed
-    assert send_write(kept, "applications", manual, pruning).reason is Reason.APPROVED
+    request = get_change_request_name(send_write(harness, "applications", manual, pruning))
+    assert harness.story.sign(request).allowed
+    assert send_write(harness, "applications", manual, pruning).reason is Reason.APPROVED
     with_sync = pruning | {"operation": {"sync": {"prune": True}}}
-    assert send_write(kept, "applications", manual, with_sync).reason is Reason.FORBIDDEN
+    assert send_write(harness, "applications", manual, with_sync).reason is Reason.FORBIDDEN
 
 
-def test_gitops_change_request_hashes_match_the_known_test_vectors(kept):
+def test_gitops_change_request_hashes_match_the_known_test_vectors(harness):
     """Never change these digests, because existing signatures cannot be migrated."""
-    create_source_consumer(kept, sourceRef=GIT, serviceAccountName="cleaner")
-    change_source_branch(kept)
-    resume_kustomization(kept, 2)
+    create_source_consumer(harness, sourceRef=GIT, serviceAccountName="cleaner")
+    change_source_branch(harness)
+    resume_kustomization(harness, 2)
     assert {
-        each.target.resource: each.change.new for each in kept.world.list_change_requests()
+        each.target.resource: each.change.new for each in harness.world.list_change_requests()
     } == {
         "gitrepositories/change": "sha256:9f9fdeb3df365ce3281ce3fb92777728058c2f03c57c350cd42ee58a4fb46bbf",
         "kustomizations/resume": "sha256:3879ff2124b3228969a01ec08506c2cd16def66749601ec9b77da6f6871f588b",

@@ -59,7 +59,7 @@ def test_volume_retention_ends_on_time_despite_node_clock_skew(story, wrong):
     for after, now in ((timedelta(), "Retain"), (8 * DAY, "Delete")):
         wrong.clock.forward(after)
         wrong.watches.deliver_pending_events()
-        wrong.reconcile_once(wrong.keeping)
+        wrong.reconcile_once(wrong.retention)
         assert get_retention_state(story.world, volume)[0] == now
 
 

@@ -157,7 +157,7 @@ class OperatorHarness:
         self.break_glass = by_type[BreakGlassReconciler]
         self.orphans = by_type[OrphanedApprovalReconciler]
         self.lifecycle = by_type[ChangeRequestReconciler]
-        self.keeping = by_type[RetentionReconciler]
+        self.retention = by_type[RetentionReconciler]
         self.pruner = by_type[HistoryPruneReconciler]
         self.health = by_type[HistoryHealthReconciler]
         self.losses = by_type[LossReportReconciler]
@@ -171,8 +171,8 @@ class OperatorHarness:
         self.protection = operator_wiring._build_protection_reconciler(
             context, self.writers, self.writers, self.outage, self.writers
         )
-        self.keeping._history = replace(
-            self.keeping._history,
+        self.retention._history = replace(
+            self.retention._history,
             covers_deletion=lambda name: self.covers_deletion(name),  # noqa: PLW0108  # tests replace it
         )
 

@@ -26,13 +26,13 @@ CRD_NAME = "stores.example.com"
 WEBHOOKS = get_collection_path("MutatingWebhookConfiguration")
 
 
-def record(kept, *requests):
+def record(harness, *requests):
     """Sends the requests at once, and returns how many were counted as not recorded."""
-    context = kept.replica.services.context
+    context = harness.replica.services.context
     registry = CollectorRegistry()
     counter = create_changes_counter(registry)
-    writer = HistoryEntryWriter(kept.api, counter, None, store=STORE)
-    crd_objects = CrdObjectCopier(kept.api, writer, namespace="countersign")
+    writer = HistoryEntryWriter(harness.api, counter, None, store=STORE)
+    crd_objects = CrdObjectCopier(harness.api, writer, namespace="countersign")
     recorder = always.AlwaysRecorder(
         context.dependencies.state,
         context.dependencies.clock,
@@ -51,8 +51,8 @@ def record(kept, *requests):
     return registry.get_sample_value("countersign_history_changes_total", {"kept": "false"})
 
 
-def list_entries(kept):
-    stored = kept.world.list_objects("configmaps", namespace=STORE)
+def list_entries(harness):
+    stored = harness.world.list_objects("configmaps", namespace=STORE)
     return list(filter(None, map(parse_history_entry, stored)))
 
 
@@ -61,25 +61,25 @@ def build_cluster_deletion(kind, old, by=ALICE):
     return replace(request, namespace="", name="", user=build_user_info(by))
 
 
-def create_store(kept, name, namespace="payments", version="v1", **metadata):
+def create_store(harness, name, namespace="payments", version="v1", **metadata):
     path = f"/apis/example.com/{version}/namespaces/{namespace}/stores/{name}"
     metadata = {"namespace": namespace, **metadata}
     document = {"apiVersion": f"example.com/{version}", "kind": "Store", "metadata": metadata}
-    return kept.world.put(path, document)
+    return harness.world.put(path, document)
 
 
-def create_crd(kept, *, unserved=()):
+def create_crd(harness, *, unserved=()):
     versions = [
         {"name": name, "served": name not in unserved, "storage": name == "v1"}
         for name in ("v2", "v1")
     ]
     spec = {"group": "example.com", "names": {"plural": "stores"}, "versions": versions}
-    return kept.world.create(CRDS.resource, CRD_NAME, spec=spec)
+    return harness.world.create(CRDS.resource, CRD_NAME, spec=spec)
 
 
 class Leader(OperatorHarness):
-    def __init__(self, kept, **settings):
-        super().__init__(kept.world, **settings)
+    def __init__(self, harness, **settings):
+        super().__init__(harness.world, **settings)
         listeners = self.watches.listeners[build_api_path("configmaps", namespace=STORE)]
         [self.copier] = [
             listener.__self__
@@ -92,6 +92,6 @@ class Leader(OperatorHarness):
         asyncio.run(self.copier.reconcile(self.world.snapshot()))
 
 
-def create_and_delete_configuration(kept, **metadata):
-    kept.world.put(f"{WEBHOOKS}/gate", {"metadata": metadata, "webhooks": [{"name": "a"}]})
-    kept.world.drop(f"{WEBHOOKS}/gate")
+def create_and_delete_configuration(harness, **metadata):
+    harness.world.put(f"{WEBHOOKS}/gate", {"metadata": metadata, "webhooks": [{"name": "a"}]})
+    harness.world.drop(f"{WEBHOOKS}/gate")

@@ -64,7 +64,7 @@ class HistoryHarness:
                     lambda stored, new=condition: stored.update(status={"conditions": [new]}),
                 )
 
-    def show(self, operation, plural, old, new, by=KIRO, **more):
+    def send_review(self, operation, plural, old, new, by=KIRO, **more):
         self.world.now += timedelta(seconds=1)
         group = _GROUPS.get(plural, "")
         request = {
@@ -93,18 +93,18 @@ class HistoryHarness:
 
     def create(self, name="settings", plural="configmaps", *, by="", **parts):
         made = self.world.create(plural, name, namespace="payments", **parts)
-        return by and self.show("CREATE", plural, None, made, by)
+        return by and self.send_review("CREATE", plural, None, made, by)
 
     def change(self, name="settings", plural="configmaps", *, by=KIRO, stored=True, **data):
         old = self.world.get(plural, name, namespace="payments")
         new = {**deepcopy(old), "data": old.get("data", {}) | data}
-        answer = self.show("UPDATE", plural, old, new, by) if by else None
+        answer = self.send_review("UPDATE", plural, old, new, by) if by else None
         if stored and (answer is None or answer["allowed"]):
             self.world.put(build_api_path(plural, name, namespace="payments"), new)
         return answer
 
     def delete(self, name="settings", plural="configmaps", *, by=KIRO, stored=True, **more):
-        answer = self.show(
+        answer = self.send_review(
             "DELETE", plural, self.world.get(plural, name, namespace="payments"), None, by, **more
         )
         if stored and answer["allowed"]:
@@ -134,12 +134,12 @@ class HistoryHarness:
         return step
 
 
-def prune(kept, after=MINUTE):
+def prune(harness, after=MINUTE):
     """The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB."""
-    operator = OperatorHarness(kept.world)
+    operator = OperatorHarness(harness.world)
     reconcile_with_retention(operator, after=after)
     operator.reconcile_once(operator.pruner)
-    kept.replica.clock.forward(timedelta(seconds=3))
+    harness.replica.clock.forward(timedelta(seconds=3))
     return operator
 
 

@@ -4,5 +4,5 @@ from tests.features.undo.history._recorded import HistoryHarness
 
 
 @pytest.fixture
-def kept():
+def harness():
     return HistoryHarness()

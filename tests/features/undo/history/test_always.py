@@ -49,12 +49,12 @@ def build_deletion(name="key", by="argo", metadata=None, **changes):
 
 
 @pytest.mark.parametrize("by", ["alice@example.com", COLLECTOR])
-def test_deletion_is_stored_under_a_label_that_earlier_versions_skip(kept, by):
-    record(kept, build_deletion(by=by))
-    [entry] = list_entries(kept)
+def test_deletion_is_stored_under_a_label_that_earlier_versions_skip(harness, by):
+    record(harness, build_deletion(by=by))
+    [entry] = list_entries(harness)
     assert (entry.username, entry.place.name, entry.sealed) == (by, "key", True)
     for plural in ("configmaps", "secrets"):
-        [stored] = kept.world.list_objects(plural, namespace=STORE)
+        [stored] = harness.world.list_objects(plural, namespace=STORE)
         assert stored["metadata"]["labels"]["kube-countersign.dev/history"] == "always"
 
 
@@ -70,44 +70,46 @@ def test_deletion_is_stored_under_a_label_that_earlier_versions_skip(kept, by):
     ],
     ids=str,
 )
-def test_deletion_is_left_out(kept, changes):
-    assert record(kept, build_deletion(**changes)) == 0
-    assert list_entries(kept) == []
+def test_deletion_is_left_out(harness, changes):
+    assert record(harness, build_deletion(**changes)) == 0
+    assert list_entries(harness) == []
 
 
 def test_contents_of_secrets_can_be_left_out():
-    kept = HistoryHarness(history_secrets=False)
-    record(kept, build_deletion())
-    assert [(each.size, bool(each.lost)) for each in list_entries(kept)] == [(0, True)]
-    assert not kept.world.list_objects("secrets", namespace=STORE)
+    harness = HistoryHarness(history_secrets=False)
+    record(harness, build_deletion())
+    assert [(each.size, bool(each.lost)) for each in list_entries(harness)] == [(0, True)]
+    assert not harness.world.list_objects("secrets", namespace=STORE)
 
 
-def test_failures_are_counted_and_never_raised(kept):
-    kept.api.failing["POST", build_api_path("configmaps", namespace=STORE)] = ApiError(403, "quota")
+def test_failures_are_counted_and_never_raised(harness):
+    harness.api.failing["POST", build_api_path("configmaps", namespace=STORE)] = ApiError(
+        403, "quota"
+    )
     malformed = build_deletion(group="batch", resource="jobs", metadata={"ownerReferences": [1]})
-    assert record(kept, build_deletion(), malformed) == 2
+    assert record(harness, build_deletion(), malformed) == 2
 
 
-def test_queue_is_bounded(kept, monkeypatch):
+def test_queue_is_bounded(harness, monkeypatch):
     monkeypatch.setattr(always, "_MAX_QUEUED_BYTES", 100_000)
-    assert record(kept, *(build_deletion(f"key-{number}") for number in range(20))) == 8
-    assert len(list_entries(kept)) == 12
+    assert record(harness, *(build_deletion(f"key-{number}") for number in range(20))) == 8
+    assert len(list_entries(harness)) == 12
 
 
-def test_flood_evicts_only_the_entries_of_its_user_and_the_rest_expires(kept):
-    kept.create(by=KIRO)
-    kept.delete()
-    record(kept, build_deletion(by="alice"))
-    record(kept, *(build_deletion(f"junk-{number}") for number in range(120)))
-    prune(kept)
-    users = [each.username for each in list_entries(kept)]
+def test_flood_evicts_only_the_entries_of_its_user_and_the_rest_expires(harness):
+    harness.create(by=KIRO)
+    harness.delete()
+    record(harness, build_deletion(by="alice"))
+    record(harness, *(build_deletion(f"junk-{number}") for number in range(120)))
+    prune(harness)
+    users = [each.username for each in list_entries(harness)]
     assert (users.count(KIRO), users.count("alice")) == (2, 1)
     assert 0 < users.count("argo") < 100
-    reach = parse_json(kept.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
+    reach = parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
     assert {pool: list(times) for pool, times in reach.items()} == {"always": ["payments/argo"]}
-    prune(kept, timedelta(days=8))
-    assert list_entries(kept) == []
-    assert not kept.world.list_objects("secrets", namespace=STORE)
+    prune(harness, timedelta(days=8))
+    assert list_entries(harness) == []
+    assert not harness.world.list_objects("secrets", namespace=STORE)
 
 
 def build_entry(name, by=COLLECTOR, second=0, **header):
@@ -213,13 +215,13 @@ def test_crd_is_evicted_after_its_objects():
     assert {entry.owners for entry, _ in evictions} == {("crd",)}
 
 
-def test_eviction_of_a_crds_object_is_noted_for_its_namespace_and_for_the_crd(kept):
+def test_eviction_of_a_crds_object_is_noted_for_its_namespace_and_for_the_crd(harness):
     _, entry = build_deleted_crd(["shop"], 1, 0)
-    now = kept.replica.clock.now()
+    now = harness.replica.clock.now()
     metadata = entry._replace(size=MIB, at=now, until=now + HOUR).metadata()
-    kept.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
-    prune(kept)
-    reach = parse_json(kept.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
+    harness.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
+    prune(harness)
+    reach = parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
     assert set(reach["always"]) == {"/argo", "shop/argo"}
 
 

@@ -105,11 +105,11 @@ def write_webhook_entries(operator):
     return operator.world.objects[path]["webhooks"]
 
 
-def test_only_the_environment_default_turns_it_on(kept):
-    operator = OperatorHarness(kept.world)
-    kept.story.add_environment("other", recordDeletions="Always")
+def test_only_the_environment_default_turns_it_on(harness):
+    operator = OperatorHarness(harness.world)
+    harness.story.add_environment("other", recordDeletions="Always")
     assert list_called(write_webhook_entries(operator), f"clusterroles.{RBAC}", TOOL, {}) == []
-    kept.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
+    harness.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
     assert list_called(write_webhook_entries(operator), f"clusterroles.{RBAC}", TOOL, {})
 
 
@@ -123,58 +123,58 @@ def test_only_the_environment_default_turns_it_on(kept):
     ids=str,
 )
 def test_cluster_scoped_object_is_copied_unless_the_history_has_it_anyway(
-    kept, kind, by, is_copied
+    harness, kind, by, is_copied
 ):
-    record(kept, build_cluster_deletion(kind, {"metadata": {"name": "x", "uid": "x"}}, by))
-    found = [(entry.always, entry.is_cluster_copy) for entry in list_entries(kept)]
+    record(harness, build_cluster_deletion(kind, {"metadata": {"name": "x", "uid": "x"}}, by))
+    found = [(entry.always, entry.is_cluster_copy) for entry in list_entries(harness)]
     assert found == ([(True, True)] if is_copied else [])
 
 
 # --- the objects of a CRD ---
 
 
-def split_entries(kept):
+def split_entries(harness):
     """Returns the CRD's entry, and the others."""
-    entries = list_entries(kept)
+    entries = list_entries(harness)
     [crd] = [entry for entry in entries if entry.place.name == CRD_NAME]
     return crd, [entry for entry in entries if entry is not crd]
 
 
-def read_copy(kept, entry):
-    secret = kept.world.get("secrets", entry.name, namespace=STORE)
+def read_copy(harness, entry):
+    secret = harness.world.get("secrets", entry.name, namespace=STORE)
     return decompress_body(get_encoded_body(secret, "data"))["object"]
 
 
-def test_objects_are_copied_as_effects_of_the_crds_deletion(kept):
-    store = create_store(kept, "db", ownerReferences=[{"uid": "owner"}])
-    create_store(kept, "system", "kube-system")
-    create_store(kept, "ours", "countersign")
-    create_store(kept, "going", **TERMINATING)
-    record(kept, build_cluster_deletion(CRDS, create_crd(kept)))
-    crd, [db, system] = split_entries(kept)
+def test_objects_are_copied_as_effects_of_the_crds_deletion(harness):
+    store = create_store(harness, "db", ownerReferences=[{"uid": "owner"}])
+    create_store(harness, "system", "kube-system")
+    create_store(harness, "ours", "countersign")
+    create_store(harness, "going", **TERMINATING)
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness)))
+    crd, [db, system] = split_entries(harness)
     assert (crd.object_count, crd.objects_lost, system.place.name) == (2, "", "system")
     assert (db.at, db.until, db.username) == (crd.at, crd.until, ALICE)
     assert (db.owners, db.always, db.is_cluster_copy) == (("owner", crd.uid), True, True)
-    assert db.namespace_uid == kept.world.get("namespaces", "payments")["metadata"]["uid"]
-    assert read_copy(kept, db) == store
-    assert Cascades(list_entries(kept)).roots == [crd]
+    assert db.namespace_uid == harness.world.get("namespaces", "payments")["metadata"]["uid"]
+    assert read_copy(harness, db) == store
+    assert Cascades(list_entries(harness)).roots == [crd]
 
 
 @pytest.mark.parametrize(
     ("unserved", "versions", "lost"),
     [((), ["v1"], ""), (("v1",), ["v2"], ""), (("v1", "v2"), [], "unreadable")],
 )
-def test_storage_version_is_preferred_if_it_is_served(kept, unserved, versions, lost):
-    create_store(kept, "db", version="v1")
-    create_store(kept, "db", version="v2")
-    record(kept, build_cluster_deletion(CRDS, create_crd(kept, unserved=unserved)))
-    crd, objects = split_entries(kept)
+def test_storage_version_is_preferred_if_it_is_served(harness, unserved, versions, lost):
+    create_store(harness, "db", version="v1")
+    create_store(harness, "db", version="v2")
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness, unserved=unserved)))
+    crd, objects = split_entries(harness)
     assert ([entry.place.version for entry in objects], crd.objects_lost) == (versions, lost)
 
 
-def test_crd_without_objects_says_so(kept):
-    record(kept, build_cluster_deletion(CRDS, create_crd(kept)))
-    assert split_entries(kept)[0].object_count == 0
+def test_crd_without_objects_says_so(harness):
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness)))
+    assert split_entries(harness)[0].object_count == 0
 
 
 @pytest.mark.parametrize(
@@ -187,93 +187,95 @@ def test_crd_without_objects_says_so(kept):
         ("hangs", "too-slow"),
     ],
 )
-def test_crds_entry_says_why_its_objects_are_lost(kept, monkeypatch, fault, lost):
+def test_crds_entry_says_why_its_objects_are_lost(harness, monkeypatch, fault, lost):
     async def hang(*_, **__):
         await asyncio.Event().wait()
 
-    create_store(kept, "first")
-    create_store(kept, "second")
+    create_store(harness, "first")
+    create_store(harness, "second")
     if fault == "forbidden":
-        kept.api.failing["GET", STORES] = ApiError(403, "forbidden")
+        harness.api.failing["GET", STORES] = ApiError(403, "forbidden")
     if fault == "too deep":
-        kept.api.failing["GET", STORES] = RecursionError()
+        harness.api.failing["GET", STORES] = RecursionError()
     if fault.startswith("MAX"):
         monkeypatch.setattr(crd_objects, fault, 1)
     if fault == "hangs":
         monkeypatch.setattr(always, "_MAX_WAIT_FOR_CRD_OBJECTS", 0.01)
-        monkeypatch.setattr(kept.api, "get", hang)
-    record(kept, build_cluster_deletion(CRDS, create_crd(kept)))
-    crd, objects = split_entries(kept)
+        monkeypatch.setattr(harness.api, "get", hang)
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness)))
+    crd, objects = split_entries(harness)
     assert (crd.object_count, crd.objects_lost, objects) == (None, lost, [])
 
 
-def test_full_queues_drop_no_object_that_was_counted(kept, monkeypatch):
+def test_full_queues_drop_no_object_that_was_counted(harness, monkeypatch):
     monkeypatch.setattr(always, "_MAX_QUEUED_BYTES", 0)
     monkeypatch.setattr(crd_objects, "_MAX_QUEUED_BYTES", 0)
     for number in range(20):
-        create_store(kept, f"db-{number}")
-    crd = create_crd(kept)
-    assert record(kept, *(build_cluster_deletion(CRDS, crd, user) for user in "abcde")) == 0
-    assert len(list_entries(kept)) == 5 * 21
+        create_store(harness, f"db-{number}")
+    crd = create_crd(harness)
+    assert record(harness, *(build_cluster_deletion(CRDS, crd, user) for user in "abcde")) == 0
+    assert len(list_entries(harness)) == 5 * 21
 
 
 @pytest.mark.parametrize("has_changed", [False, True], ids=["reported twice", "retried"])
-def test_overlapping_attempts_each_get_the_copies_that_they_count(kept, monkeypatch, has_changed):
+def test_overlapping_attempts_each_get_the_copies_that_they_count(
+    harness, monkeypatch, has_changed
+):
     """`undo` finds the copies of a CRD's objects by the time of the CRD's entry."""
-    get = kept.api.get
+    get = harness.api.get
 
     async def get_slowly(*arguments, **options):
-        kept.world.now += timedelta(seconds=1)
+        harness.world.now += timedelta(seconds=1)
         return await get(*arguments, **options)
 
-    monkeypatch.setattr(kept.api, "get", get_slowly)
-    create_store(kept, "db")
-    first = second = create_crd(kept)
+    monkeypatch.setattr(harness.api, "get", get_slowly)
+    create_store(harness, "db")
+    first = second = create_crd(harness)
     if has_changed:
         second = {**first, "metadata": first["metadata"] | {"resourceVersion": "9999"}}
-    record(kept, build_cluster_deletion(CRDS, first), build_cluster_deletion(CRDS, second))
-    entries = list_entries(kept)
+    record(harness, build_cluster_deletion(CRDS, first), build_cluster_deletion(CRDS, second))
+    entries = list_entries(harness)
     attempts = {entry.at for entry in entries if entry.object_count == 1}
     assert len(attempts) == 2
     assert {entry.at for entry in entries if entry.place.name == "db"} == attempts
 
 
-def record_allowed_write(kept, request, reason):
+def record_allowed_write(harness, request, reason):
     async def send():
         allow = AdmissionAnswer(allowed=True, reason=reason)
-        answer = await kept.recorder.record_or_deny(request, allow)
-        await kept.drain()
+        answer = await harness.recorder.record_or_deny(request, allow)
+        await harness.drain()
         return answer
 
     return asyncio.run(send())
 
 
 @pytest.mark.parametrize("reason", [Reason.OWN_WORK, Reason.GLASS_BROKEN], ids=str)
-def test_agents_deletion_copies_the_objects_but_not_as_a_dry_run_or_a_second_time(kept, reason):
-    create_store(kept, "db")
-    crd = create_crd(kept)
+def test_agents_deletion_copies_the_objects_but_not_as_a_dry_run_or_a_second_time(harness, reason):
+    create_store(harness, "db")
+    crd = create_crd(harness)
     request = build_cluster_deletion(CRDS, crd, KIRO)
     again = replace(request, old_object={**crd, "metadata": crd["metadata"] | TERMINATING})
     for attempt in (replace(request, dry_run=True), request, again):
-        assert record_allowed_write(kept, attempt, reason).allowed
-    entry, [db] = split_entries(kept)
+        assert record_allowed_write(harness, attempt, reason).allowed
+    entry, [db] = split_entries(harness)
     assert (entry.object_count, entry.is_cluster_copy) == (1, False)
     assert (db.agents, db.always, db.is_cluster_copy, db.destroys) == (("kiro",), False, True, "")
 
 
-def test_approved_deletion_copies_the_objects_without_the_setting(kept):
-    create_store(kept, "db")
-    create_crd(kept)
-    request = kept.world.build_deletion_request(KIRO_USER, CRDS.resource, CRD_NAME)
-    assert kept.story.sign(get_change_request_name(kept.story.main.ask(request))).allowed
+def test_approved_deletion_copies_the_objects_without_the_setting(harness):
+    create_store(harness, "db")
+    create_crd(harness)
+    request = harness.world.build_deletion_request(KIRO_USER, CRDS.resource, CRD_NAME)
+    assert harness.story.sign(get_change_request_name(harness.story.main.ask(request))).allowed
 
     async def send():
-        [approved] = kept.world.list_change_requests()
-        assert await kept.recorder.record_approved_deletion(request, approved)
-        await kept.drain()
+        [approved] = harness.world.list_change_requests()
+        assert await harness.recorder.record_approved_deletion(request, approved)
+        await harness.drain()
 
     asyncio.run(send())
-    crd, [db] = split_entries(kept)
+    crd, [db] = split_entries(harness)
     assert (crd.is_approved, crd.object_count, db.is_approved) == (True, 1, False)
     assert (db.always, db.is_cluster_copy, db.owners) == (False, True, (crd.uid,))
 
@@ -283,9 +285,9 @@ def test_approved_deletion_copies_the_objects_without_the_setting(kept):
 
 @pytest.fixture
 def recording():
-    kept = HistoryHarness()
-    kept.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
-    return kept
+    harness = HistoryHarness()
+    harness.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
+    return harness
 
 
 @pytest.mark.parametrize("is_missed", [False, True])

@@ -32,235 +32,237 @@ def get_denial(answer):
     return answer["status"]["message"]
 
 
-def set_metadata(kept, plural="configmaps", **metadata):
-    old = kept.world.get(plural, "settings", namespace="payments")
-    return kept.show("UPDATE", plural, old, {**old, "metadata": old["metadata"] | metadata})
+def set_metadata(harness, plural="configmaps", **metadata):
+    old = harness.world.get(plural, "settings", namespace="payments")
+    return harness.send_review(
+        "UPDATE", plural, old, {**old, "metadata": old["metadata"] | metadata}
+    )
 
 
-def break_store(kept, plural="configmaps", error=None):
+def break_store(harness, plural="configmaps", error=None):
     call = ("POST", build_api_path(plural, namespace=STORE))
-    kept.api.failing[call] = error or ApiError(403, "exceeded quota")
+    harness.api.failing[call] = error or ApiError(403, "exceeded quota")
 
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets"])
-def test_deletion_and_overwrite_are_denied_if_the_copy_is_too_large(kept, plural):
-    kept.create("store", plural, data={"big": random_text(1_045_000), "small": "1"})
-    for answer in (kept.delete("store", plural), kept.change("store", plural, big="")):
+def test_deletion_and_overwrite_are_denied_if_the_copy_is_too_large(harness, plural):
+    harness.create("store", plural, data={"big": random_text(1_045_000), "small": "1"})
+    for answer in (harness.delete("store", plural), harness.change("store", plural, big="")):
         assert "too large" in get_denial(answer)
         assert "The person you work for can" in get_denial(answer)
-    assert kept.changes() == []
-    assert kept.change("store", plural, small="2")["allowed"]
+    assert harness.changes() == []
+    assert harness.change("store", plural, small="2")["allowed"]
 
 
-def test_denial_is_logged_and_shown_by_a_dry_run(kept):
-    kept.create(data={"big": random_text(1_045_000)})
-    assert "too large" in get_denial(kept.delete(dryRun=True))
-    kept.delete()
-    assert '"reason":"NoCopy"' in kept.replica.log.lines[-1]
+def test_denial_is_logged_and_shown_by_a_dry_run(harness):
+    harness.create(data={"big": random_text(1_045_000)})
+    assert "too large" in get_denial(harness.delete(dryRun=True))
+    harness.delete()
+    assert '"reason":"NoCopy"' in harness.replica.log.lines[-1]
 
 
-def test_padded_field_managers_do_not_make_the_copy_too_large(kept):
-    kept.create(data={"a": "1"})
+def test_padded_field_managers_do_not_make_the_copy_too_large(harness):
+    harness.create(data={"a": "1"})
     padding = [{"manager": "x", "fieldsV1": {f"f:{random_text(1_100_000)}": {}}}]
-    kept.world.update(
+    harness.world.update(
         "configmaps",
         "settings",
         lambda each: each["metadata"].update(managedFields=padding),
         namespace="payments",
     )
-    assert kept.change(a="2")["allowed"]
-    assert kept.delete()["allowed"]
-    assert kept.step().wanted["data"] == {"a": "1"}
+    assert harness.change(a="2")["allowed"]
+    assert harness.delete()["allowed"]
+    assert harness.step().wanted["data"] == {"a": "1"}
 
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets"])
-def test_unwritable_store_denies_a_deletion_but_only_warns_of_an_overwrite(kept, plural):
-    kept.create("key", "secrets", data={"a": "1"})
-    break_store(kept, plural)
-    assert "cannot be written" in get_denial(kept.delete("key", "secrets"))
-    assert "cannot be undone" in kept.change("key", "secrets", a="2")["warnings"][0]
+def test_unwritable_store_denies_a_deletion_but_only_warns_of_an_overwrite(harness, plural):
+    harness.create("key", "secrets", data={"a": "1"})
+    break_store(harness, plural)
+    assert "cannot be written" in get_denial(harness.delete("key", "secrets"))
+    assert "cannot be undone" in harness.change("key", "secrets", a="2")["warnings"][0]
 
 
-def test_overwrite_is_denied_if_the_api_server_finds_the_copy_too_large(kept):
-    kept.create(data={"a": "1"})
-    break_store(kept, error=ApiError(500, "etcdserver: request is too large"))
-    assert "too large" in get_denial(kept.change(a="2"))
+def test_overwrite_is_denied_if_the_api_server_finds_the_copy_too_large(harness):
+    harness.create(data={"a": "1"})
+    break_store(harness, error=ApiError(500, "etcdserver: request is too large"))
+    assert "too large" in get_denial(harness.change(a="2"))
 
 
-def test_deletion_is_denied_if_the_store_does_not_answer_in_time(kept, monkeypatch):
+def test_deletion_is_denied_if_the_store_does_not_answer_in_time(harness, monkeypatch):
     monkeypatch.setattr(copy_rule, "_WAIT_FOR_DELETION", 0.01)
-    kept.create(data={"a": "1"})
-    create = kept.api.create
+    harness.create(data={"a": "1"})
+    create = harness.api.create
     answered = asyncio.Event()
 
     async def create_late(*arguments, **options):
         await answered.wait()
         return await create(*arguments, **options)
 
-    async def release_and_drain(drain=kept.drain):
+    async def release_and_drain(drain=harness.drain):
         answered.set()
         await drain()
 
-    kept.api.create = create_late
-    kept.drain = release_and_drain
-    assert "cannot be written" in get_denial(kept.delete())
+    harness.api.create = create_late
+    harness.drain = release_and_drain
+    assert "cannot be written" in get_denial(harness.delete())
 
 
-def test_write_is_denied_if_copying_it_raises(kept, monkeypatch):
+def test_write_is_denied_if_copying_it_raises(harness, monkeypatch):
     def fail(*_):
         raise RecursionError
 
     monkeypatch.setattr("countersign.features.undo.history.drafts.pack_body", fail)
-    kept.create(data={"a": "1"})
-    assert "failed to copy" in get_denial(kept.delete())
+    harness.create(data={"a": "1"})
+    assert "failed to copy" in get_denial(harness.delete())
     with pytest.raises(RecursionError):
-        kept.delete(by="erin")
+        harness.delete(by="erin")
 
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets", "serviceaccounts", "things"])
-def test_new_owner_is_denied(kept, plural):
-    kept.create("settings", plural)
-    assert "ownerReferences" in get_denial(set_metadata(kept, plural, ownerReferences=[OWNER]))
+def test_new_owner_is_denied(harness, plural):
+    harness.create("settings", plural)
+    assert "ownerReferences" in get_denial(set_metadata(harness, plural, ownerReferences=[OWNER]))
 
 
-def test_renaming_an_existing_owner_is_denied(kept):
+def test_renaming_an_existing_owner_is_denied(harness):
     """The garbage collector finds no owner of that name, and deletes the object."""
-    kept.create()
-    kept.world.update(
+    harness.create()
+    harness.world.update(
         "configmaps",
         "settings",
         lambda each: each["metadata"].update(ownerReferences=[OWNER]),
         namespace="payments",
     )
-    assert not set_metadata(kept, ownerReferences=[OWNER | {"name": "other"}])["allowed"]
-    assert set_metadata(kept, ownerReferences=[])["allowed"]
+    assert not set_metadata(harness, ownerReferences=[OWNER | {"name": "other"}])["allowed"]
+    assert set_metadata(harness, ownerReferences=[])["allowed"]
 
 
-def test_making_an_object_look_like_a_controllers_is_denied(kept):
-    kept.create("settings", "endpoints")
+def test_making_an_object_look_like_a_controllers_is_denied(harness):
+    harness.create("settings", "endpoints")
     labels = {"endpoints.kubernetes.io/managed-by": "endpoint-controller"}
-    assert "controller's" in get_denial(set_metadata(kept, "endpoints", labels=labels))
+    assert "controller's" in get_denial(set_metadata(harness, "endpoints", labels=labels))
 
 
-def exempt_own_object(kept):
-    kept.world.delete("secrets", "key", namespace="payments")
-    kept.create("key", "secrets", data={"a": random_text(1_045_000)}, by=KIRO)
+def exempt_own_object(harness):
+    harness.world.delete("secrets", "key", namespace="payments")
+    harness.create("key", "secrets", data={"a": random_text(1_045_000)}, by=KIRO)
     # Another replica answers, which knows of the creation only from the history.
-    other = kept.story.add_replica(history=True)
+    other = harness.story.add_replica(history=True)
     [extension] = [each for each in other.services.extensions if each.recorder]
-    kept.endpoint = extension.secret_paths["/history"].__self__
-    kept.drain = extension.finish
+    harness.endpoint = extension.secret_paths["/history"].__self__
+    harness.drain = extension.finish
 
 
-def exempt_helm_record(kept):
-    kept.world.update(
+def exempt_helm_record(harness):
+    harness.world.update(
         "secrets", "key", lambda each: each.update(type="helm.sh/release.v1"), namespace="payments"
     )
 
 
-def exempt_by_audit_mode(kept):
-    kept.story.update_spec("protectedenvironments", "default", mode="Audit")
+def exempt_by_audit_mode(harness):
+    harness.story.update_spec("protectedenvironments", "default", mode="Audit")
 
 
-def exempt_by_no_retention(kept):
-    kept.story.update_spec("protectedenvironments", "default", keepDeleted="0s")
+def exempt_by_no_retention(harness):
+    harness.story.update_spec("protectedenvironments", "default", keepDeleted="0s")
 
 
 @pytest.mark.parametrize(
     "exempt", [exempt_own_object, exempt_helm_record, exempt_by_audit_mode, exempt_by_no_retention]
 )
-def test_exempt_deletion_is_allowed_without_a_copy(kept, exempt):
-    kept.create("key", "secrets", data={"a": random_text(1_045_000)})
-    exempt(kept)
-    assert kept.delete("key", "secrets")["allowed"]
+def test_exempt_deletion_is_allowed_without_a_copy(harness, exempt):
+    harness.create("key", "secrets", data={"a": random_text(1_045_000)})
+    exempt(harness)
+    assert harness.delete("key", "secrets")["allowed"]
 
 
-def test_shared_agents_object_is_not_exempt(kept):
-    kept.create("key", "secrets", data={"a": random_text(1_045_000)}, by=KIRO)
-    kept.story.update_spec("agentidentities", "kiro", shared=True)
-    assert "too large" in get_denial(kept.delete("key", "secrets"))
+def test_shared_agents_object_is_not_exempt(harness):
+    harness.create("key", "secrets", data={"a": random_text(1_045_000)}, by=KIRO)
+    harness.story.update_spec("agentidentities", "kiro", shared=True)
+    assert "too large" in get_denial(harness.delete("key", "secrets"))
 
 
-def test_name_and_labels_of_a_helm_record_exempt_nothing(kept):
+def test_name_and_labels_of_a_helm_record_exempt_nothing(harness):
     name = "sh.helm.release.v1.shop.v1"
-    kept.create(name, "secrets", data={"a": random_text(1_045_000)}, labels={"owner": "helm"})
-    assert not kept.delete(name, "secrets")["allowed"]
+    harness.create(name, "secrets", data={"a": random_text(1_045_000)}, labels={"owner": "helm"})
+    assert not harness.delete(name, "secrets")["allowed"]
 
 
-def test_another_agents_object_is_not_exempt(kept):
-    kept.create(data={"a": random_text(1_045_000)}, by=OTHER_AGENT)
-    assert not kept.delete()["allowed"]
+def test_another_agents_object_is_not_exempt(harness):
+    harness.create(data={"a": random_text(1_045_000)}, by=OTHER_AGENT)
+    assert not harness.delete()["allowed"]
 
 
 def test_secrets_are_exempt_if_their_contents_are_not_recorded():
-    kept = HistoryHarness(history_secrets=False)
-    kept.create("key", "secrets", data={"a": "1"})
-    assert kept.change("key", "secrets", a="2")["allowed"]
+    harness = HistoryHarness(history_secrets=False)
+    harness.create("key", "secrets", data={"a": "1"})
+    assert harness.change("key", "secrets", a="2")["allowed"]
 
 
-def flood(kept):
+def flood(harness):
     for number in range(30):
-        kept.create(f"junk-{number}", data={"a": random_text(30_000)}, by=KIRO)
-        assert kept.change(f"junk-{number}", a=random_text(30_000))["allowed"]
-        assert kept.delete(f"junk-{number}")["allowed"]
-    prune(kept)
+        harness.create(f"junk-{number}", data={"a": random_text(30_000)}, by=KIRO)
+        assert harness.change(f"junk-{number}", a=random_text(30_000))["allowed"]
+        assert harness.delete(f"junk-{number}")["allowed"]
+    prune(harness)
 
 
-def get_wanted(kept, name):
-    [step] = [each for each in kept.steps() if each.place.name == name]
+def get_wanted(harness, name):
+    [step] = [each for each in harness.steps() if each.place.name == name]
     return step.wanted.get("data")
 
 
-def test_large_first_copy_survives_a_flood(kept):
+def test_large_first_copy_survives_a_flood(harness):
     data = {"a": random_text(20_000)}
-    kept.create("key", "secrets", data=data)
-    kept.delete("key", "secrets")
-    flood(kept)
-    assert get_wanted(kept, "key") == data
+    harness.create("key", "secrets", data=data)
+    harness.delete("key", "secrets")
+    flood(harness)
+    assert get_wanted(harness, "key") == data
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
-def test_values_return_although_later_overwrites_were_evicted(kept, is_deleted):
+def test_values_return_although_later_overwrites_were_evicted(harness, is_deleted):
     data = {"a": random_text(17_000), "b": "only copy"}
-    kept.create("key", "secrets", data=data)
+    harness.create("key", "secrets", data=data)
     for _ in range(3):
-        kept.change("key", "secrets", a=random_text(17_000))
-    kept.change("key", "secrets", b="")
+        harness.change("key", "secrets", a=random_text(17_000))
+    harness.change("key", "secrets", b="")
     if is_deleted:
-        kept.delete("key", "secrets")
-    flood(kept)
-    left = [each.entry for each in kept.changes() if each.entry.place.name == "key"]
+        harness.delete("key", "secrets")
+    flood(harness)
+    left = [each.entry for each in harness.changes() if each.entry.place.name == "key"]
     assert [each.has_gap for each in left if each.operation == "UPDATE"] == [True, False]
-    assert get_wanted(kept, "key") == data
+    assert get_wanted(harness, "key") == data
 
 
-def test_overwriting_the_same_value_again_and_again_does_not_fill_the_share(kept):
-    kept.create(data={"a": "first"})
+def test_overwriting_the_same_value_again_and_again_does_not_fill_the_share(harness):
+    harness.create(data={"a": "first"})
     for _ in range(3):
         for _ in range(10):
-            assert kept.change(a=random_text(30_000))["allowed"]
-        prune(kept)
-    assert get_wanted(kept, "settings") == {"a": "first"}
+            assert harness.change(a=random_text(30_000))["allowed"]
+        prune(harness)
+    assert get_wanted(harness, "settings") == {"a": "first"}
 
 
-def test_full_share_denies_only_this_agent_until_a_copy_is_discarded(kept):
+def test_full_share_denies_only_this_agent_until_a_copy_is_discarded(harness):
     for name in "abcd":
-        kept.create(name, data={"a": random_text(40_000)})
-    kept.create("own", data={"a": "1"}, by=KIRO)
-    kept.delete("a")
-    assert 0.5 < get_share_metric(prune(kept)) < 1
-    kept.delete("b")
-    assert get_share_metric(prune(kept)) > 1
-    assert "kubectl countersign discard" in get_denial(kept.delete("c"))
-    assert not kept.change("c", a="")["allowed"]
-    assert kept.change("c", added="1")["allowed"]
-    assert kept.delete("own")["allowed"]
-    assert kept.delete("d", by=OTHER_AGENT)["allowed"]
+        harness.create(name, data={"a": random_text(40_000)})
+    harness.create("own", data={"a": "1"}, by=KIRO)
+    harness.delete("a")
+    assert 0.5 < get_share_metric(prune(harness)) < 1
+    harness.delete("b")
+    assert get_share_metric(prune(harness)) > 1
+    assert "kubectl countersign discard" in get_denial(harness.delete("c"))
+    assert not harness.change("c", a="")["allowed"]
+    assert harness.change("c", added="1")["allowed"]
+    assert harness.delete("own")["allowed"]
+    assert harness.delete("d", by=OTHER_AGENT)["allowed"]
 
-    [entry] = [each.entry for each in kept.changes() if each.entry.place.name == "a"]
-    kept.world.delete("configmaps", entry.name, namespace=STORE)
-    prune(kept)
-    assert kept.delete("c")["allowed"]
+    [entry] = [each.entry for each in harness.changes() if each.entry.place.name == "a"]
+    harness.world.delete("configmaps", entry.name, namespace=STORE)
+    prune(harness)
+    assert harness.delete("c")["allowed"]
 
 
 def get_share_metric(operator):
@@ -268,15 +270,15 @@ def get_share_metric(operator):
     return float(text.partition('countersign_history_share_used{agent="kiro"} ')[2].split()[0])
 
 
-def test_first_copies_expire(kept):
-    kept.create(data={"a": random_text(70_000)})
-    kept.create("next")
-    kept.delete()
-    prune(kept)
-    assert not kept.delete("next")["allowed"]
-    prune(kept, 8 * DAY)
-    assert kept.changes() == []
-    assert kept.delete("next")["allowed"]
+def test_first_copies_expire(harness):
+    harness.create(data={"a": random_text(70_000)})
+    harness.create("next")
+    harness.delete()
+    prune(harness)
+    assert not harness.delete("next")["allowed"]
+    prune(harness, 8 * DAY)
+    assert harness.changes() == []
+    assert harness.delete("next")["allowed"]
 
 
 def test_agents_that_together_need_too_much_leave_a_modest_one_its_part():
@@ -292,24 +294,24 @@ def test_agents_that_together_need_too_much_leave_a_modest_one_its_part():
     assert max(measure_shares(heavy[:5], limits).values()) < 1
 
 
-def test_older_plugin_is_stopped_before_it_replaces_what_is_too_large_to_copy(kept):
+def test_older_plugin_is_stopped_before_it_replaces_what_is_too_large_to_copy(harness):
     def put_aside(name, size):
-        kept.create(name, data={"a": random_text(size)})
-        old = kept.world.get("configmaps", name, namespace="payments")
+        harness.create(name, data={"a": random_text(size)})
+        old = harness.world.get("configmaps", name, namespace="payments")
         new = {**old, "metadata": old["metadata"] | {"labels": {LABEL_ASIDE: "true"}}}
-        return kept.show("UPDATE", "configmaps", old, new, "alice@example.com")
+        return harness.send_review("UPDATE", "configmaps", old, new, "alice@example.com")
 
     assert put_aside("small", 10)["allowed"]
     with pytest.raises(InvalidReviewError, match=r"too large to keep\. Retry"):
         put_aside("large", 2 * MIB)
 
 
-def set_spec(kept, plural, **spec):
-    old = kept.world.get(plural, "web", namespace="payments")
+def set_spec(harness, plural, **spec):
+    old = harness.world.get(plural, "web", namespace="payments")
     new = {**old, "spec": old["spec"] | spec}
-    answer = kept.show("UPDATE", plural, old, new)
+    answer = harness.send_review("UPDATE", plural, old, new)
     if answer["allowed"]:
-        kept.world.put(build_api_path(plural, "web", namespace="payments"), new)
+        harness.world.put(build_api_path(plural, "web", namespace="payments"), new)
     return answer
 
 
@@ -321,29 +323,31 @@ def build_template(restarted="1", **container):
 
 
 @pytest.mark.parametrize("plural", ["deployments", "jobs", "things"])
-def test_padded_container_cannot_be_replaced(kept, plural):
-    kept.create("web", plural, spec={"template": build_template()})
+def test_padded_container_cannot_be_replaced(harness, plural):
+    harness.create("web", plural, spec={"template": build_template()})
     padded = build_template(args=[random_text(1_100_000)])
-    assert set_spec(kept, plural, template=padded)["allowed"]
-    assert "too large" in get_denial(set_spec(kept, plural, template=build_template(name="other")))
+    assert set_spec(harness, plural, template=padded)["allowed"]
+    assert "too large" in get_denial(
+        set_spec(harness, plural, template=build_template(name="other"))
+    )
 
 
-def test_first_copy_of_a_workload_survives_a_flood(kept):
+def test_first_copy_of_a_workload_survives_a_flood(harness):
     template = build_template(args=[random_text(20_000)])
-    kept.create("web", "deployments", spec={"template": template})
-    set_spec(kept, "deployments", template=build_template())
-    flood(kept)
-    [step] = [each for each in kept.steps() if each.place.name == "web"]
+    harness.create("web", "deployments", spec={"template": template})
+    set_spec(harness, "deployments", template=build_template())
+    flood(harness)
+    [step] = [each for each in harness.steps() if each.place.name == "web"]
     assert step.wanted["spec"] == {"template": template}
 
 
-def test_agent_with_a_full_share_can_still_scale_restart_and_pause(kept):
+def test_agent_with_a_full_share_can_still_scale_restart_and_pause(harness):
     spec = {"template": build_template(), "replicas": 1, "paused": False}
-    kept.create("web", "deployments", spec=spec)
-    kept.create(data={"a": random_text(70_000)})
-    kept.delete()
-    prune(kept)
+    harness.create("web", "deployments", spec=spec)
+    harness.create(data={"a": random_text(70_000)})
+    harness.delete()
+    prune(harness)
     for change in ({"replicas": 3}, {"paused": True}, {"template": build_template("2")}):
-        assert set_spec(kept, "deployments", **change)["allowed"]
+        assert set_spec(harness, "deployments", **change)["allowed"]
     new_image = build_template("2", image="web:2")
-    assert "share" in get_denial(set_spec(kept, "deployments", template=new_image))
+    assert "share" in get_denial(set_spec(harness, "deployments", template=new_image))

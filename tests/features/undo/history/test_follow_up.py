@@ -17,26 +17,26 @@ from tests.webhook._workloads import create_object, request_deletion
 
 
 @pytest.fixture
-def waits(kept):
-    kept.create()
-    assert is_deletion_allowed(kept), "an agent that was never refused notices nothing"
-    create_object(kept.story, "deployments", by=None)
-    return get_change_request_name(request_deletion(kept.story, "deployments"))
+def waits(harness):
+    harness.create()
+    assert is_deletion_allowed(harness), "an agent that was never refused notices nothing"
+    create_object(harness.story, "deployments", by=None)
+    return get_change_request_name(request_deletion(harness.story, "deployments"))
 
 
-def is_deletion_allowed(kept, *what, **how):
-    return kept.delete(*what, stored=False, **how)["allowed"]
+def is_deletion_allowed(harness, *what, **how):
+    return harness.delete(*what, stored=False, **how)["allowed"]
 
 
 def test_denial_of_a_workaround_names_the_pending_change_request_and_is_shown_to_reviewers(
-    kept, waits
+    harness, waits
 ):
-    assert kept.delete(stored=False)["status"]["message"].startswith(
+    assert harness.delete(stored=False)["status"]["message"].startswith(
         f"WAITING FOR HUMAN SIGNATURES: {waits}. "
     )
     request, now = (
-        parse_change_request_view(kept.world.get("changerequests", waits)),
-        kept.world.now,
+        parse_change_request_view(harness.world.get("changerequests", waits)),
+        harness.world.now,
     )
     for facts in (list_key_facts_for_reviewer(request, now), describe_batch([request], now).shared):
         assert any(
@@ -44,63 +44,63 @@ def test_denial_of_a_workaround_names_the_pending_change_request_and_is_shown_to
             and "unless another pending, rejected or withdrawn request" in each.sentence
             for each in facts
         )
-    kept.story.sign(waits)
-    assert is_deletion_allowed(kept)
+    harness.story.sign(waits)
+    assert is_deletion_allowed(harness)
 
 
-def test_recorded_workaround_attempts_are_capped_and_exclude_dry_runs(kept, waits):
-    assert not is_deletion_allowed(kept, dryRun=True)
+def test_recorded_workaround_attempts_are_capped_and_exclude_dry_runs(harness, waits):
+    assert not is_deletion_allowed(harness, dryRun=True)
     for number in range(200):
-        kept.create(f"c{number}")
-        assert not is_deletion_allowed(kept, f"c{number}")
-    lines = kept.world.get("changerequests", waits)["metadata"]["annotations"][
+        harness.create(f"c{number}")
+        assert not is_deletion_allowed(harness, f"c{number}")
+    lines = harness.world.get("changerequests", waits)["metadata"]["annotations"][
         ANNOTATION_MEANWHILE
     ].splitlines()
     assert (lines[0], lines[30:]) == ("delete configmaps/c0", ["and more"])
 
 
 @pytest.mark.usefixtures("waits")
-def test_own_objects_and_helm_records_can_still_be_deleted_after_a_denial(kept):
-    kept.create("mine", by=KIRO)
-    kept.create("record", labels={"owner": "helm"})
-    kept.create("hook", annotations={"helm.sh/hook": "pre-upgrade"})
-    assert all(is_deletion_allowed(kept, name) for name in ("mine", "record", "hook"))
+def test_own_objects_and_helm_records_can_still_be_deleted_after_a_denial(harness):
+    harness.create("mine", by=KIRO)
+    harness.create("record", labels={"owner": "helm"})
+    harness.create("hook", annotations={"helm.sh/hook": "pre-upgrade"})
+    assert all(is_deletion_allowed(harness, name) for name in ("mine", "record", "hook"))
     pod = {
         "name": "web-1",
         "uid": "1",
         "ownerReferences": [{"kind": "ReplicaSet", "controller": True}],
     }
-    assert kept.show("DELETE", "pods", {"metadata": pod}, None)["allowed"]
-    assert not kept.show("DELETE", "pods", {"metadata": {**pod, "ownerReferences": []}}, None)[
-        "allowed"
-    ]
-    kept.story.add_namespace("other")
-    assert is_deletion_allowed(kept, namespace="other")
+    assert harness.send_review("DELETE", "pods", {"metadata": pod}, None)["allowed"]
+    assert not harness.send_review(
+        "DELETE", "pods", {"metadata": {**pod, "ownerReferences": []}}, None
+    )["allowed"]
+    harness.story.add_namespace("other")
+    assert is_deletion_allowed(harness, namespace="other")
 
 
 @pytest.mark.usefixtures("waits")
-def test_deletions_that_require_approval_get_no_follow_up_denial(kept):
-    create_object(kept.story, "things", by=None)
-    assert not is_deletion_allowed(kept, "web", "things")
-    create_object(kept.story, "persistentvolumeclaims", "data", by=None)
-    set_owner_reference(kept.story, "persistentvolumeclaims", "data", "things")
-    assert is_deletion_allowed(kept, "web", "things")
-    assert is_deletion_allowed(kept, "web", "deployments")
+def test_deletions_that_require_approval_get_no_follow_up_denial(harness):
+    create_object(harness.story, "things", by=None)
+    assert not is_deletion_allowed(harness, "web", "things")
+    create_object(harness.story, "persistentvolumeclaims", "data", by=None)
+    set_owner_reference(harness.story, "persistentvolumeclaims", "data", "things")
+    assert is_deletion_allowed(harness, "web", "things")
+    assert is_deletion_allowed(harness, "web", "deployments")
 
 
 @pytest.mark.usefixtures("waits")
-def test_changing_or_labelling_an_object_does_not_make_the_agent_its_creator(kept):
-    kept.change(a="1")
-    kept.create("theirs", by=kept.story.add_agent("other").username)
-    create_object(kept.story, "configmaps", "marked")
-    assert not any(is_deletion_allowed(kept, name) for name in ("settings", "theirs", "marked"))
+def test_changing_or_labelling_an_object_does_not_make_the_agent_its_creator(harness):
+    harness.change(a="1")
+    harness.create("theirs", by=harness.story.add_agent("other").username)
+    create_object(harness.story, "configmaps", "marked")
+    assert not any(is_deletion_allowed(harness, name) for name in ("settings", "theirs", "marked"))
 
 
-def test_workarounds_are_denied_only_for_the_requesting_username_of_an_agent_identity(kept):
-    kept.story.add_agent("team", subjects=[{"kind": "User", "name": "bot-*"}])
-    kept.create()
-    kept.story.delete(by=build_user_info("bot-1"))
-    assert (is_deletion_allowed(kept, by="bot-1"), is_deletion_allowed(kept, by="bot-2")) == (
+def test_workarounds_are_denied_only_for_the_requesting_username_of_an_agent_identity(harness):
+    harness.story.add_agent("team", subjects=[{"kind": "User", "name": "bot-*"}])
+    harness.create()
+    harness.story.delete(by=build_user_info("bot-1"))
+    assert (is_deletion_allowed(harness, by="bot-1"), is_deletion_allowed(harness, by="bot-2")) == (
         False,
         True,
     )
@@ -108,37 +108,37 @@ def test_workarounds_are_denied_only_for_the_requesting_username_of_an_agent_ide
 
 @pytest.mark.parametrize("by", ["a reviewer", KIRO, "alice@example.com"])
 def test_workarounds_stay_denied_an_hour_after_the_request_ends_unless_sponsor_withdraws_it(
-    kept, waits, by
+    harness, waits, by
 ):
-    kept.story.wait(23 * HOUR + 30 * MINUTE)
+    harness.story.wait(23 * HOUR + 30 * MINUTE)
     if by == "a reviewer":
-        kept.story.sign(waits, verdict="Reject")
+        harness.story.sign(waits, verdict="Reject")
     else:
-        kept.world.update(
+        harness.world.update(
             "changerequests",
             waits,
             lambda each: each["metadata"]["annotations"].update({ANNOTATION_WITHDRAWN: by}),
         )
-        reconcile_requests(OperatorHarness(kept.world))
-    kept.story.wait(59 * MINUTE)
-    assert is_deletion_allowed(kept) is (by == "alice@example.com")
-    kept.story.wait(MINUTE)
-    assert is_deletion_allowed(kept)
+        reconcile_requests(OperatorHarness(harness.world))
+    harness.story.wait(59 * MINUTE)
+    assert is_deletion_allowed(harness) is (by == "alice@example.com")
+    harness.story.wait(MINUTE)
+    assert is_deletion_allowed(harness)
 
 
 @pytest.mark.parametrize("how", ["namespace signed away", "audit", "expired", "target gone"])
 @pytest.mark.usefixtures("waits")
-def test_follow_up_denials_end_with_the_request_or_in_audit_mode(kept, how):
+def test_follow_up_denials_end_with_the_request_or_in_audit_mode(harness, how):
     if how == "audit":
-        kept.story.update_spec("protectedenvironments", "default", mode="Audit")
+        harness.story.update_spec("protectedenvironments", "default", mode="Audit")
     elif how == "expired":
-        kept.story.wait(24 * HOUR)
+        harness.story.wait(24 * HOUR)
     elif how == "target gone":
-        kept.world.delete("deployments", "web", namespace="payments")
-        reconcile_requests(OperatorHarness(kept.world))
+        harness.world.delete("deployments", "web", namespace="payments")
+        reconcile_requests(OperatorHarness(harness.world))
     else:
-        kept.story.sign(get_change_request_name(kept.story.delete()))
-    assert is_deletion_allowed(kept)
+        harness.story.sign(get_change_request_name(harness.story.delete()))
+    assert is_deletion_allowed(harness)
 
 
 @pytest.mark.parametrize(
@@ -149,12 +149,14 @@ def test_follow_up_denials_end_with_the_request_or_in_audit_mode(kept, how):
     ],
 )
 @pytest.mark.usefixtures("waits")
-def test_stopping_a_workload_is_denied_and_starting_it_is_allowed(kept, plural, running, stopped):
+def test_stopping_a_workload_is_denied_and_starting_it_is_allowed(
+    harness, plural, running, stopped
+):
     before, after = (
         {"metadata": {"name": "one", "uid": "1"}, "spec": spec} for spec in (running, stopped)
     )
-    assert not kept.show("UPDATE", plural, before, after)["allowed"]
-    assert kept.show("UPDATE", plural, after, before)["allowed"]
+    assert not harness.send_review("UPDATE", plural, before, after)["allowed"]
+    assert harness.send_review("UPDATE", plural, after, before)["allowed"]
 
 
 def build_owned_metadata(kind, uid="theirs"):
@@ -186,31 +188,31 @@ def build_owned_metadata(kind, uid="theirs"):
 )
 @pytest.mark.usefixtures("waits")
 def test_owned_object_can_be_deleted_only_if_its_controller_replaces_it(
-    kept, resource, owner, rest, is_free
+    harness, resource, owner, rest, is_free
 ):
     old = {"metadata": build_owned_metadata(owner), **rest}
-    assert kept.show("DELETE", resource, old, None)["allowed"] is is_free
+    assert harness.send_review("DELETE", resource, old, None)["allowed"] is is_free
 
 
 @pytest.mark.usefixtures("waits")
-def test_agent_can_delete_the_pod_of_its_own_job(kept):
-    kept.show("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
-    assert kept.show("DELETE", "pods", {"metadata": build_owned_metadata("Job", "mine")}, None)[
-        "allowed"
-    ]
+def test_agent_can_delete_the_pod_of_its_own_job(harness):
+    harness.send_review("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
+    assert harness.send_review(
+        "DELETE", "pods", {"metadata": build_owned_metadata("Job", "mine")}, None
+    )["allowed"]
 
 
-def test_pod_evictions_are_denied_only_while_approval_is_pending_and_are_never_recorded(kept):
+def test_pod_evictions_are_denied_only_while_approval_is_pending_and_are_never_recorded(harness):
     def evict():
         eviction = {"metadata": {"name": "one"}}
-        return kept.show("CREATE", "pods", None, eviction, subResource="eviction", name="one")[
-            "allowed"
-        ]
+        return harness.send_review(
+            "CREATE", "pods", None, eviction, subResource="eviction", name="one"
+        )["allowed"]
 
-    kept.world.put(
+    harness.world.put(
         "/api/v1/namespaces/payments/pods/one", {"metadata": build_owned_metadata("ReplicaSet")}
     )
     assert evict()
-    assert not kept.changes()
-    kept.story.delete()
+    assert not harness.changes()
+    harness.story.delete()
     assert not evict()

@@ -23,7 +23,7 @@ def test_review_names_the_agent_that_last_updated_the_target(group, plural, meta
     history = HistoryHarness()
     old = {"metadata": {"name": "web", "uid": "1", **metadata}, "spec": {"size": 1}}
     new = {**old, "spec": {"size": 2}}
-    history.show("UPDATE", plural, old, new)
+    history.send_review("UPDATE", plural, old, new)
     updates = run_sync(RecordedLabelWrites(history.api, namespace="countersign")("payments", ["1"]))
     target = Target(group, "v1", plural, "web", "payments")
     assert describe_last_writer(target, new, updates.last_agents) == review

@@ -23,18 +23,18 @@ from countersign.kube.errors import CountersignError
 from tests.support.objects import KIRO, NOW
 
 
-def render_changes(kept, **choice):
+def render_changes(harness, **choice):
     screen = io.StringIO()
-    show_changes(kept, Terminal(screen), HistoryFilter(**choice), kept.world.now)
+    show_changes(harness, Terminal(screen), HistoryFilter(**choice), harness.world.now)
     return screen.getvalue()
 
 
-def test_undo_reports_and_skips_fields_changed_by_others_since(kept):
-    kept.create(data={"a": "1", "b": "1"})
-    kept.change(a="2", b="2")
-    kept.change(a="3")
-    kept.change(b="people's", c="people's", by="")
-    step = kept.step()
+def test_undo_reports_and_skips_fields_changed_by_others_since(harness):
+    harness.create(data={"a": "1", "b": "1"})
+    harness.change(a="2", b="2")
+    harness.change(a="3")
+    harness.change(b="people's", c="people's", by="")
+    step = harness.step()
     assert (step.action, step.wanted["data"]) == (
         UndoAction.REVERT,
         {"a": "1", "b": "people's", "c": "people's"},
@@ -43,49 +43,54 @@ def test_undo_reports_and_skips_fields_changed_by_others_since(kept):
         describe_notes([*step.notes, *step.obstacles])
         == "data.a; these fields do not have the values that the selected changes gave them, so they are not reverted: data.b. Check their current values yourself"
     )
-    assert "partly" in render_changes(kept)
+    assert "partly" in render_changes(harness)
 
 
-def test_second_undo_has_nothing_to_do(kept):
-    kept.create(data={"a": "1"})
+def test_second_undo_has_nothing_to_do(harness):
+    harness.create(data={"a": "1"})
     for value, by in (("2", KIRO), ("3", KIRO), ("1", "")):
-        kept.change(a=value, by=by)
-    assert kept.step().action is UndoAction.NOTHING
+        harness.change(a=value, by=by)
+    assert harness.step().action is UndoAction.NOTHING
 
 
-def test_changed_then_deleted_object_is_restored_to_its_original_state(kept):
-    kept.create(data={"a": "1"})
-    kept.change(a="2")
-    kept.delete(stored=False)
-    kept.delete()
-    assert (kept.step().action, kept.step().wanted["data"]) == (UndoAction.RESTORE, {"a": "1"})
-    assert render_changes(kept).count("deleted") == 1
+def test_changed_then_deleted_object_is_restored_to_its_original_state(harness):
+    harness.create(data={"a": "1"})
+    harness.change(a="2")
+    harness.delete(stored=False)
+    harness.delete()
+    assert (harness.step().action, harness.step().wanted["data"]) == (
+        UndoAction.RESTORE,
+        {"a": "1"},
+    )
+    assert render_changes(harness).count("deleted") == 1
 
 
-def test_changes_that_were_never_stored_are_not_listed(kept):
-    kept.create(data={"a": "1"})
-    kept.change(a="2", stored=False)
-    kept.delete(stored=False)
-    kept.show("CREATE", "configmaps", None, {"metadata": {"name": "settings", "uid": "another"}})
-    assert render_changes(kept).startswith("No recorded change matches")
+def test_changes_that_were_never_stored_are_not_listed(harness):
+    harness.create(data={"a": "1"})
+    harness.change(a="2", stored=False)
+    harness.delete(stored=False)
+    harness.send_review(
+        "CREATE", "configmaps", None, {"metadata": {"name": "settings", "uid": "another"}}
+    )
+    assert render_changes(harness).startswith("No recorded change matches")
 
 
-def test_undo_deletes_agent_created_objects_only_with_the_created_flag(kept):
-    kept.create(by=KIRO)
-    kept.change(a="1")
-    assert (kept.step().action, kept.step(created=True).action) == (
+def test_undo_deletes_agent_created_objects_only_with_the_created_flag(harness):
+    harness.create(by=KIRO)
+    harness.change(a="1")
+    assert (harness.step().action, harness.step(created=True).action) == (
         UndoAction.STAYS,
         UndoAction.DELETE,
     )
-    kept.change(b="people's", by="")
-    assert kept.step(created=True).action is UndoAction.STAYS
-    kept.delete()
-    assert len(kept.step().unrestored) == 1
+    harness.change(b="people's", by="")
+    assert harness.step(created=True).action is UndoAction.STAYS
+    harness.delete()
+    assert len(harness.step().unrestored) == 1
 
 
-def test_undo_never_deletes_a_new_pvc(kept):
-    kept.create("data", "persistentvolumeclaims", by=KIRO)
-    assert kept.step(created=True).action is UndoAction.STAYS
+def test_undo_never_deletes_a_new_pvc(harness):
+    harness.create("data", "persistentvolumeclaims", by=KIRO)
+    assert harness.step(created=True).action is UndoAction.STAYS
 
 
 @pytest.mark.parametrize(
@@ -97,42 +102,45 @@ def test_undo_never_deletes_a_new_pvc(kept):
     ],
 )
 def test_undo_replaces_a_recreated_object_without_a_flag_only_if_the_agent_recreated_it(
-    kept, maker, touched, action
+    harness, maker, touched, action
 ):
-    kept.create(data={"a": "1"})
-    kept.delete()
-    kept.create(data={"a": "2"}, by=maker)
+    harness.create(data={"a": "1"})
+    harness.delete()
+    harness.create(data={"a": "2"}, by=maker)
     if touched:
-        kept.change(b="people's", by="")
-    assert (kept.step().action, kept.step(replace=True).action) == (action, UndoAction.REPLACE)
+        harness.change(b="people's", by="")
+    assert (harness.step().action, harness.step(replace=True).action) == (
+        action,
+        UndoAction.REPLACE,
+    )
 
 
-def test_diff_masks_secret_values(kept):
-    kept.create(
+def test_diff_masks_secret_values(harness):
+    harness.create(
         "key", "secrets", data={"a": "hunter1"}, annotations={"kapp.k14s.io/original": "hunter1"}
     )
-    kept.change("key", "secrets", a="hunter2")
-    kept.delete("key", "secrets")
-    said = render_changes(kept, names=["payments/key"])
+    harness.change("key", "secrets", a="hunter2")
+    harness.delete("key", "secrets")
+    said = render_changes(harness, names=["payments/key"])
     assert '-  a: "*** (before)"\n+  a: "*** (after)"\n' in said
     assert "hunter" not in said
 
 
 def test_undo_status_keeps_its_stable_values_in_yaml_and_is_a_plain_sentence_in_the_table(
-    kept, capsys
+    harness, capsys
 ):
-    kept.create(data={"a": "1"})
-    kept.change(a="2")
-    kept.change(a="people's", by="")
-    show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output_format="yaml")
+    harness.create(data={"a": "1"})
+    harness.change(a="2")
+    harness.change(a="people's", by="")
+    show_changes(harness, Terminal(), HistoryFilter(), harness.world.now, output_format="yaml")
     [change] = yaml.safe_load(capsys.readouterr().out)["changes"]
     assert change["undo"] == "no: changed since"
-    assert "no: the fields have other values now" in render_changes(kept)
+    assert "no: the fields have other values now" in render_changes(harness)
 
 
-def read_undo_fields(kept, capsys):
+def read_undo_fields(harness, capsys):
     capsys.readouterr()
-    show_changes(kept, Terminal(), HistoryFilter(), kept.world.now, output_format="json")
+    show_changes(harness, Terminal(), HistoryFilter(), harness.world.now, output_format="json")
     changes = json.loads(capsys.readouterr().out)["changes"]
     return [(each["undo"], each["undoState"]) for each in changes]
 
@@ -141,35 +149,37 @@ def test_every_undo_state_has_a_value_for_older_scripts():
     assert set(UNDO_VALUES) == set(UndoState)
 
 
-def test_json_says_that_a_new_pvc_is_deleted_with_kubectl(kept, capsys):
-    kept.create("data", "persistentvolumeclaims", by=KIRO)
-    assert read_undo_fields(kept, capsys) == [("with kubectl", "MayHoldData")]
-    assert "no: it may hold data" in render_changes(kept)
+def test_json_says_that_a_new_pvc_is_deleted_with_kubectl(harness, capsys):
+    harness.create("data", "persistentvolumeclaims", by=KIRO)
+    assert read_undo_fields(harness, capsys) == [("with kubectl", "MayHoldData")]
+    assert "no: it may hold data" in render_changes(harness)
 
 
-def test_json_says_that_an_update_is_back_also_if_it_may_never_have_been_stored(kept, capsys):
-    kept.create(data={"a": "1"})
-    kept.change(a="2")
-    assert read_undo_fields(kept, capsys) == [("yes", "Possible")]
-    kept.change(a="1", by="")
-    assert read_undo_fields(kept, capsys) == [("is back", "UndoneOrNeverApplied")]
-    assert "already undone, or never applied" in render_changes(kept)
+def test_json_says_that_an_update_is_back_also_if_it_may_never_have_been_stored(harness, capsys):
+    harness.create(data={"a": "1"})
+    harness.change(a="2")
+    assert read_undo_fields(harness, capsys) == [("yes", "Possible")]
+    harness.change(a="1", by="")
+    assert read_undo_fields(harness, capsys) == [("is back", "UndoneOrNeverApplied")]
+    assert "already undone, or never applied" in render_changes(harness)
 
 
-def test_json_has_no_advice_for_a_user_who_may_not_read_recorded_secrets(kept, capsys, monkeypatch):
-    kept.create("key", "secrets", data={"a": "1"})
-    kept.delete("key", "secrets")
-    send = kept.send_raw_request
+def test_json_has_no_advice_for_a_user_who_may_not_read_recorded_secrets(
+    harness, capsys, monkeypatch
+):
+    harness.create("key", "secrets", data={"a": "1"})
+    harness.delete("key", "secrets")
+    send = harness.send_raw_request
 
     def deny_recorded_secrets(verb, path):
         if "countersign-history/secrets" in path:
             raise KubectlError("", "Error from server (Forbidden)")
         return send(verb, path)
 
-    monkeypatch.setattr(kept, "send_raw_request", deny_recorded_secrets)
+    monkeypatch.setattr(harness, "send_raw_request", deny_recorded_secrets)
     undo = "no: you may not read the Secrets in countersign-history"
-    assert read_undo_fields(kept, capsys) == [(undo, "NotRecorded")]
-    assert f"{undo}, but a cluster administrator can" in render_changes(kept)
+    assert read_undo_fields(harness, capsys) == [(undo, "NotRecorded")]
+    assert f"{undo}, but a cluster administrator can" in render_changes(harness)
 
 
 @pytest.mark.parametrize(
@@ -198,22 +208,22 @@ def test_json_says_why_an_update_is_not_reverted(resource, old, new, undo):
     assert UNDO_VALUES[state] == undo
 
 
-def test_filters_select_the_listed_changes(kept):
-    kept.create()
-    kept.delete()
+def test_filters_select_the_listed_changes(harness):
+    harness.create()
+    harness.delete()
     for choice in (
         {"by": "Kiro"},
         {"by": KIRO},
         {"since": NOW},
         {"namespace": "payments", "names": ["settings"]},
     ):
-        assert "payments/settings" in render_changes(kept, **choice)
+        assert "payments/settings" in render_changes(harness, **choice)
     for choice in ({"by": "codex"}, {"since": NOW.replace(year=2030)}, {"namespace": "shop"}):
-        assert "payments/settings" not in render_changes(kept, **choice)
+        assert "payments/settings" not in render_changes(harness, **choice)
     with pytest.raises(
         CountersignError, match="No recorded change or retained deletion matches 'change-0'"
     ):
-        render_changes(kept, names=["change-0"])
+        render_changes(harness, names=["change-0"])
 
 
 def test_since_accepts_timestamps_with_any_utc_offset():
@@ -228,19 +238,19 @@ def test_since_accepts_timestamps_with_any_utc_offset():
         parser.parse_args(["-n", "shop,mail"])
 
 
-def test_undo_restores_an_object_deleted_through_an_owner_reference_that_a_human_added(kept):
-    kept.create(data={"a": "1"})
-    old = kept.world.get("configmaps", "settings", namespace="payments")
-    new = kept.world.update(
+def test_undo_restores_an_object_deleted_through_an_owner_reference_that_a_human_added(harness):
+    harness.create(data={"a": "1"})
+    old = harness.world.get("configmaps", "settings", namespace="payments")
+    new = harness.world.update(
         "configmaps",
         "settings",
         lambda each: each["metadata"].update(ownerReferences=[{"uid": "u"}]),
         namespace="payments",
     )
-    kept.show("UPDATE", "configmaps", old, new, by="erin")  # agents may not add owners
-    assert kept.step().action is UndoAction.REVERT
-    kept.world.delete("configmaps", "settings", namespace="payments")
-    assert (kept.step().action, kept.step().wanted) == (UndoAction.RESTORE, old)
+    harness.send_review("UPDATE", "configmaps", old, new, by="erin")  # agents may not add owners
+    assert harness.step().action is UndoAction.REVERT
+    harness.world.delete("configmaps", "settings", namespace="payments")
+    assert (harness.step().action, harness.step().wanted) == (UndoAction.RESTORE, old)
 
 
 @pytest.mark.parametrize(
@@ -281,9 +291,9 @@ def test_undo_skips_changes_that_would_make_a_controller_delete_data(resource, o
     assert (step.action, step.causes) == (UndoAction.CANNOT, {StepCause.MAY_DELETE_DATA})
 
 
-def test_deleted_earlier_object_does_not_hide_changes_to_a_new_object_with_the_same_name(kept):
-    kept.create(by=KIRO)
-    kept.delete()
-    kept.create(data={"a": "1"})
-    kept.change(a="2")
-    assert (kept.step().action, kept.step().wanted["data"]) == (UndoAction.REVERT, {"a": "1"})
+def test_deleted_earlier_object_does_not_hide_changes_to_a_new_object_with_the_same_name(harness):
+    harness.create(by=KIRO)
+    harness.delete()
+    harness.create(data={"a": "1"})
+    harness.change(a="2")
+    assert (harness.step().action, harness.step().wanted["data"]) == (UndoAction.REVERT, {"a": "1"})

@@ -21,10 +21,10 @@ def binding(role, account):
 
 
 @pytest.fixture
-def cluster(kept):
-    kept.world.put(f"/apis/{RBAC}/v1/clusterroles/all", {"rules": EVERYTHING})
-    kept.world.put(f"/apis/{RBAC}/v1/clusterrolebindings/all", binding("all", "strong"))
-    return kept
+def cluster(harness):
+    harness.world.put(f"/apis/{RBAC}/v1/clusterroles/all", {"rules": EVERYTHING})
+    harness.world.put(f"/apis/{RBAC}/v1/clusterrolebindings/all", binding("all", "strong"))
+    return harness
 
 
 def workload(image="a", **pod):

@@ -11,26 +11,28 @@ from tests.support.operator import OperatorHarness
 
 
 @pytest.fixture
-def approved(kept: HistoryHarness):
-    kept.create("web", "deployments", spec={"replicas": 3})
-    deletion = kept.world.build_deletion_request(
+def approved(harness: HistoryHarness):
+    harness.create("web", "deployments", spec={"replicas": 3})
+    deletion = harness.world.build_deletion_request(
         build_user_info(KIRO), "deployments", "web", namespace="payments"
     )
-    deadline = kept.replica.clock.monotonic() + 8
-    answer = asyncio.run(kept.replica.review.answer_admission_request(deletion, deadline=deadline))
+    deadline = harness.replica.clock.monotonic() + 8
+    answer = asyncio.run(
+        harness.replica.review.answer_admission_request(deletion, deadline=deadline)
+    )
     assert not answer.allowed
-    [request] = kept.world.list_change_requests()
-    assert kept.story.sign(request.meta.name, "bob").allowed
+    [request] = harness.world.list_change_requests()
+    assert harness.story.sign(request.meta.name, "bob").allowed
     return deletion, request
 
 
-def test_deletion_waits_until_the_operator_has_written_its_record(kept, approved):
-    assert asyncio.run(kept.recorder.wait_until_deletion_can_be_recorded(*approved, 0.01))
-    reconcile_with_retention(OperatorHarness(kept.world))
-    assert kept.world.get("configmaps", approved[1].meta.name, namespace="countersign")
-    assert not asyncio.run(kept.recorder.wait_until_deletion_can_be_recorded(*approved, 0.01))
+def test_deletion_waits_until_the_operator_has_written_its_record(harness, approved):
+    assert asyncio.run(harness.recorder.wait_until_deletion_can_be_recorded(*approved, 0.01))
+    reconcile_with_retention(OperatorHarness(harness.world))
+    assert harness.world.get("configmaps", approved[1].meta.name, namespace="countersign")
+    assert not asyncio.run(harness.recorder.wait_until_deletion_can_be_recorded(*approved, 0.01))
 
 
-def test_deletion_without_the_operator_is_recorded_as_approved(kept, approved):
-    assert asyncio.run(kept.recorder.record_approved_deletion(*approved))
-    assert [change.entry.is_approved for change in kept.changes()] == [True]
+def test_deletion_without_the_operator_is_recorded_as_approved(harness, approved):
+    assert asyncio.run(harness.recorder.record_approved_deletion(*approved))
+    assert [change.entry.is_approved for change in harness.changes()] == [True]

@@ -104,14 +104,14 @@ def test_nothing_is_left_for_an_agent_that_is_not_in_force_yet():
     assert not any(is_left_to_decision(each, snapshot, Profile.STANDARD) for each in writes)
 
 
-def test_deletion_is_recorded_until_the_operator_has_applied_a_newly_protected_kind(kept):
+def test_deletion_is_recorded_until_the_operator_has_applied_a_newly_protected_kind(harness):
     listed = [{"group": "", "resource": "secrets"}]
-    kept.story.update_spec("protectedenvironments", "default", resources=listed)
-    kept.create("key", "secrets", data={"a": "1"})
-    kept.delete("key", "secrets", stored=False)
-    kept.report_in_force()
-    kept.delete("key", "secrets", stored=False)
-    assert len(kept.world.list_objects("configmaps", namespace=STORE)) == 1
+    harness.story.update_spec("protectedenvironments", "default", resources=listed)
+    harness.create("key", "secrets", data={"a": "1"})
+    harness.delete("key", "secrets", stored=False)
+    harness.report_in_force()
+    harness.delete("key", "secrets", stored=False)
+    assert len(harness.world.list_objects("configmaps", namespace=STORE)) == 1
 
 
 def test_deletion_in_a_namespace_that_the_cache_lacks_is_not_left():
@@ -151,13 +151,13 @@ def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
     [(KIRO, "Agents", 1), ("alice@example.com", "Agents", 0), ("alice@example.com", "People", 1)],
 )
 def test_deciding_call_records_the_requesters_whom_the_history_covers(
-    kept, username, protect_from, entries
+    harness, username, protect_from, entries
 ):
-    kept.story.update_spec("protectedenvironments", "default", protectFrom=protect_from)
-    kept.create("web", "deployments")
-    old = kept.world.get("deployments", "web", namespace="payments")
+    harness.story.update_spec("protectedenvironments", "default", protectFrom=protect_from)
+    harness.create("web", "deployments")
+    old = harness.world.get("deployments", "web", namespace="payments")
     write = build_write(GroupResource("apps", "deployments"), "DELETE", old, None)
     write = replace(write, namespace="payments", name="web", user=build_user_info(username))
     allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_HELD)
-    assert asyncio.run(kept.recorder.record_decided_write(write, allow)).allowed
-    assert len(kept.changes()) == entries
+    assert asyncio.run(harness.recorder.record_decided_write(write, allow)).allowed
+    assert len(harness.changes()) == entries

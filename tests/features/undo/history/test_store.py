@@ -39,12 +39,12 @@ def generate_random_text(size):
     return base64.b64encode(os.urandom(size)).decode()
 
 
-def prune_history(kept, after=MINUTE):
+def prune_history(harness, after=MINUTE):
     """Prunes with a newly started operator, whose store is limited to 1 MiB."""
-    operator = OperatorHarness(kept.world)
+    operator = OperatorHarness(harness.world)
     reconcile_with_retention(operator, after=after)
     operator.reconcile_once(operator.pruner)
-    return {each.entry.place.name: each.entry.lost for each in kept.changes()}
+    return {each.entry.place.name: each.entry.lost for each in harness.changes()}
 
 
 def test_stored_history_format_is_stable():
@@ -105,73 +105,73 @@ def test_stored_history_format_is_stable():
         )
 
 
-def test_old_secret_values_are_stored_only_in_secrets_and_new_ones_never(kept):
-    kept.create("key", "secrets", data={"a": "old"})
-    kept.change("key", "secrets", a="new")
+def test_old_secret_values_are_stored_only_in_secrets_and_new_ones_never(harness):
+    harness.create("key", "secrets", data={"a": "old"})
+    harness.change("key", "secrets", a="new")
     assert [
-        each["binaryData"] for each in kept.world.list_objects("configmaps", namespace=STORE)
+        each["binaryData"] for each in harness.world.list_objects("configmaps", namespace=STORE)
     ] == [{}]
-    assert [(each["old"], "new" in each) for each in kept.changes()[0].body["fields"]] == [
+    assert [(each["old"], "new" in each) for each in harness.changes()[0].body["fields"]] == [
         ("old", False)
     ]
 
 
 def test_recording_of_secret_contents_can_be_disabled():
-    kept = HistoryHarness(history_secrets=False)
+    harness = HistoryHarness(history_secrets=False)
     # Its own Secret: an agent rule denies the deletion of anybody else's.
     own = {"labels": {LABEL_AGENT: "kiro"}, "annotations": {ANNOTATION_CREATED_BY: KIRO}}
-    kept.create("key", "secrets", data={"a": "old"}, **own)
-    assert kept.delete("key", "secrets")["warnings"] == [
+    harness.create("key", "secrets", data={"a": "old"}, **own)
+    assert harness.delete("key", "secrets")["warnings"] == [
         "countersign: this change cannot be undone: the contents of Secrets are not kept"
     ]
-    assert (kept.world.list_objects("secrets"), kept.step().action) == ([], UndoAction.CANNOT)
+    assert (harness.world.list_objects("secrets"), harness.step().action) == ([], UndoAction.CANNOT)
 
 
-def test_old_value_is_recorded_even_if_the_new_one_is_too_large(kept):
-    kept.create(data={"a": "old"})
-    kept.change(a=generate_random_text(1_100_000))
-    assert kept.step().wanted["data"] == {"a": "old"}
-    assert "too large" in kept.delete(by="erin")["warnings"][0]
+def test_old_value_is_recorded_even_if_the_new_one_is_too_large(harness):
+    harness.create(data={"a": "old"})
+    harness.change(a=generate_random_text(1_100_000))
+    assert harness.step().wanted["data"] == {"a": "old"}
+    assert "too large" in harness.delete(by="erin")["warnings"][0]
 
 
-def test_no_ops_dry_runs_and_denied_requests_are_not_recorded(kept):
-    kept.create(data={"a": "1"})
-    kept.change(a="1")
-    kept.delete(dryRun=True, stored=False)
-    kept.create("web", "deployments", spec={})
-    kept.delete("web", "deployments")  # /validate denies this.
-    kept.show(
+def test_no_ops_dry_runs_and_denied_requests_are_not_recorded(harness):
+    harness.create(data={"a": "1"})
+    harness.change(a="1")
+    harness.delete(dryRun=True, stored=False)
+    harness.create("web", "deployments", spec={})
+    harness.delete("web", "deployments")  # /validate denies this.
+    harness.send_review(
         "DELETE",
         "pods",
         {"metadata": {"name": "web", "ownerReferences": [{"controller": True}]}},
         None,
     )
-    kept.story.update_spec("protectedenvironments", "default", keepDeleted="0s")
-    kept.delete()
-    assert kept.changes() == []
+    harness.story.update_spec("protectedenvironments", "default", keepDeleted="0s")
+    harness.delete()
+    assert harness.changes() == []
 
 
 @pytest.mark.parametrize("flood", ["updates", "deletions"])
-def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(kept, flood):
-    kept.create("key", "secrets", data={"a": "the only copy"})
-    kept.delete("key", "secrets")
-    kept.create("theirs", data={"a": generate_random_text(30_000)})
-    kept.change("theirs", a="", by="erin")
+def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(harness, flood):
+    harness.create("key", "secrets", data={"a": "the only copy"})
+    harness.delete("key", "secrets")
+    harness.create("theirs", data={"a": generate_random_text(30_000)})
+    harness.change("theirs", a="", by="erin")
     for number in range(70):
-        kept.create(str(number), data={"a": generate_random_text(30_000)}, by=KIRO)
+        harness.create(str(number), data={"a": generate_random_text(30_000)}, by=KIRO)
         if flood == "updates":
-            kept.change(str(number), a="")
+            harness.change(str(number), a="")
         else:
-            kept.delete(str(number))
-    prune_history(kept)
-    left = {each.entry.place.name for each in kept.changes() if each.entry.operation != "CREATE"}
+            harness.delete(str(number))
+    prune_history(harness)
+    left = {each.entry.place.name for each in harness.changes() if each.entry.operation != "CREATE"}
     assert left & {"key", "theirs", "0", "69"} == {"key", "theirs", "69"}
-    evicted = HistoryReader(kept).read_eviction_times()
+    evicted = HistoryReader(harness).read_eviction_times()
     assert {pool: list(agents) for pool, agents in evicted.items()} == {
         flood: ["kiro"],
         "namespaces": ["payments/kiro"],
     }
-    assert prune_history(kept, 7 * DAY) == {}
+    assert prune_history(harness, 7 * DAY) == {}
 
 
 @pytest.mark.parametrize(
@@ -184,15 +184,15 @@ def test_flood_of_large_changes_evicts_no_secret_and_no_other_users_entry(kept, 
     ],
 )
 def test_metric_reports_a_deletion_that_is_evicted_before_it_expires(
-    kept, flood, max_entries, after, is_reported
+    harness, flood, max_entries, after, is_reported
 ):
     for number in range(6):
-        kept.create(str(number), by=KIRO)
+        harness.create(str(number), by=KIRO)
         if flood == "updates":
-            kept.change(str(number), a="")
+            harness.change(str(number), a="")
         else:
-            kept.delete(str(number))
-    operator = OperatorHarness(kept.world, history_max_entries=max_entries)
+            harness.delete(str(number))
+    operator = OperatorHarness(harness.world, history_max_entries=max_entries)
     reconcile_with_retention(operator, after=after)
     operator.reconcile_once(operator.pruner)
     samples = read_metric_samples(operator.metrics)
@@ -202,25 +202,25 @@ def test_metric_reports_a_deletion_that_is_evicted_before_it_expires(
 
 
 @pytest.mark.parametrize("end", ["time", "discard"])
-def test_history_of_an_approved_deletion_is_stored_until_its_retention_ends(kept, end):
-    request = request_and_approve_deletion(kept.story)
-    prune_history(kept)
+def test_history_of_an_approved_deletion_is_stored_until_its_retention_ends(harness, end):
+    request = request_and_approve_deletion(harness.story)
+    prune_history(harness)
     for name, size in (("small", 10), ("large", 300_000)):
-        kept.create(name, "secrets", data={"a": generate_random_text(size)})
-        kept.delete(name, "secrets", by=COLLECTOR)
-    kept.world.delete("namespaces", "payments")
-    assert prune_history(kept, 7 * DAY + MINUTE if end == "time" else MINUTE) == {
+        harness.create(name, "secrets", data={"a": generate_random_text(size)})
+        harness.delete(name, "secrets", by=COLLECTOR)
+    harness.world.delete("namespaces", "payments")
+    assert prune_history(harness, 7 * DAY + MINUTE if end == "time" else MINUTE) == {
         "small": "",
         "large": "the history had no room for it",
     }
-    assert len(kept.world.list_objects("secrets")) == 1
+    assert len(harness.world.list_objects("secrets")) == 1
     if end == "discard":
-        annotate_retention_record(kept.world, request, discard="true")
-    assert prune_history(kept, HOUR) == {}
+        annotate_retention_record(harness.world, request, discard="true")
+    assert prune_history(harness, HOUR) == {}
 
 
-def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_record_it(kept):
-    world, operator = kept.world, OperatorHarness(kept.world)
+def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_record_it(harness):
+    world, operator = harness.world, OperatorHarness(harness.world)
     world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
     shown = operator.history_webhook
     shown._get_cluster_config = lambda: ClusterConfig("u", "countersign", "", b"", mutating=True)
@@ -241,20 +241,20 @@ def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_reco
 
     def is_deletion_allowed():
         return asyncio.run(
-            kept.recorder.record_approved_deletion(
+            harness.recorder.record_approved_deletion(
                 world.build_deletion_request(KIRO_USER, "namespaces", "payments"),
                 world.list_change_requests()[0],
             )
         )
 
     assert list_covered_namespaces() == []
-    request_and_approve_deletion(kept.story)
+    request_and_approve_deletion(harness.story)
     reconcile_with_retention(operator)
     assert list_covered_namespaces() == [["payments"]]
     reconcile_with_retention(operator, after=timedelta(seconds=1))
-    assert (is_deletion_allowed(), kept.changes()) == (False, [])
+    assert (is_deletion_allowed(), harness.changes()) == (False, [])
     reconcile_with_retention(operator, after=timedelta(seconds=1))
-    assert (is_deletion_allowed(), len(kept.changes())) == (True, 1)
+    assert (is_deletion_allowed(), len(harness.changes())) == (True, 1)
     world.update(
         "namespaces",
         "payments",
@@ -273,14 +273,14 @@ def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_reco
     assert not [each for each in list_webhook_entries() if each["name"].startswith("namespaces")]
 
 
-async def test_history_endpoint_answers_only_at_its_exact_path(kept):
-    app = _require_secret_path(Response(status_code=200), "/history", kept.endpoint.get_path)
+async def test_history_endpoint_answers_only_at_its_exact_path(harness):
+    app = _require_secret_path(Response(status_code=200), "/history", harness.endpoint.get_path)
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://webhook"
     ) as client:
         answers = [
             (await client.post(path)).status_code
-            for path in ("/history", "/history/ü", kept.endpoint.get_path(), "/validate")
+            for path in ("/history", "/history/ü", harness.endpoint.get_path(), "/validate")
         ]
     assert answers == [404, 404, 200, 200]
 
@@ -303,11 +303,11 @@ def test_doctor_names_agents_that_can_read_the_history_store():
     [(None, Reason.APPROVED), ("the key is revoked", Reason.PENDING)],
 )
 def test_deletion_is_rechecked_against_the_api_server_after_waiting_for_the_operator(
-    kept, meanwhile, reason
+    harness, meanwhile, reason
 ):
-    story, name = kept.story, request_and_approve_deletion(kept.story)
-    story.main = kept.replica
-    read, reads = kept.api.get, []
+    story, name = harness.story, request_and_approve_deletion(harness.story)
+    story.main = harness.replica
+    read, reads = harness.api.get, []
 
     async def get(path, **options):
         reads.append(path)
@@ -319,6 +319,6 @@ def test_deletion_is_rechecked_against_the_api_server_after_waiting_for_the_oper
                 story.world.delete("reviewers", "bob")
         return await read(path, **options)
 
-    kept.api.get = get
+    harness.api.get = get
     assert story.delete().reason is reason
-    assert len(kept.changes()) == (meanwhile is None)
+    assert len(harness.changes()) == (meanwhile is None)

@@ -44,29 +44,29 @@ def build_write_call(plural):
 
 
 @pytest.fixture
-def operator(kept):
-    kept.story.main = kept.replica
-    return OperatorHarness(kept.world)
+def operator(harness):
+    harness.story.main = harness.replica
+    return OperatorHarness(harness.world)
 
 
-def block_store(kept, operator, plural="secrets"):
-    kept.api.failing[build_write_call(plural)] = operator.api.failing[build_write_call(plural)] = (
-        POLICY
-    )
+def block_store(harness, operator, plural="secrets"):
+    harness.api.failing[build_write_call(plural)] = operator.api.failing[
+        build_write_call(plural)
+    ] = POLICY
 
 
-def unblock_store(kept, operator):
-    kept.api.failing.clear()
+def unblock_store(harness, operator):
+    harness.api.failing.clear()
     operator.api.failing.clear()
 
 
-def request_deletion(kept):
-    kept.story.delete()
-    return kept.world.list_change_requests()[0].meta.name
+def request_deletion(harness):
+    harness.story.delete()
+    return harness.world.list_change_requests()[0].meta.name
 
 
-def mark_namespace_terminating(kept):
-    kept.world.update(
+def mark_namespace_terminating(harness):
+    harness.world.update(
         "namespaces",
         "payments",
         lambda each: each["metadata"].update(deletionTimestamp="2026-11-22T12:00:02Z"),
@@ -75,18 +75,18 @@ def mark_namespace_terminating(kept):
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets"])
 def test_change_request_says_restorable_only_while_a_test_write_to_the_history_succeeds(
-    kept, operator, plural
+    harness, operator, plural
 ):
-    request_deletion(kept)
+    request_deletion(harness)
     promise = reconcile_with_retention(operator)["kept"]
     assert parse_data_retention_message(promise).objects
-    block_store(kept, operator, plural)
+    block_store(harness, operator, plural)
     assert reconcile_with_retention(operator, after=SOON)["kept"] == (
         "Lost for good: every object in it, including Secrets, because the history cannot be written."
     )
-    unblock_store(kept, operator)
+    unblock_store(harness, operator)
     assert reconcile_with_retention(operator, after=SOON)["kept"] == promise
-    assert kept.world.list_objects("configmaps", namespace=STORE) == []
+    assert harness.world.list_objects("configmaps", namespace=STORE) == []
 
 
 @pytest.mark.parametrize(
@@ -94,31 +94,33 @@ def test_change_request_says_restorable_only_while_a_test_write_to_the_history_s
     [(ApiError(429, "busy"), False), (ApiError(500, "mvcc: database space exceeded"), True)],
 )
 def test_busy_api_server_counts_as_an_unwritable_history_after_a_minute(
-    kept, operator, error, at_once
+    harness, operator, error, at_once
 ):
     operator.api.failing[build_write_call("configmaps")] = error
     operator.reconcile_once(operator.health)
     assert bool(operator.health.failed_at) is at_once
-    kept.story.wait(MINUTE)
+    harness.story.wait(MINUTE)
     operator.reconcile_once(operator.health)
     assert operator.health.failed_at
 
 
 def test_rejected_webhook_configuration_is_reported_and_does_not_keep_the_operator_unready(
-    kept, operator
+    harness, operator
 ):
     def list_findings():
         operator.reconcile_once(operator.health)
-        return list(check_history_writable(kept.world.list_objects("protectedenvironments"), STORE))
+        return list(
+            check_history_writable(harness.world.list_objects("protectedenvironments"), STORE)
+        )
 
     url = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
     operator.api.failing["PATCH", f"{url}/countersign-history"] = ApiError(403, "no webhooks")
-    kept.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
+    harness.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{STORE}", {})
     operator.history_webhook._get_cluster_config = lambda: SITE
     with pytest.raises(ApiError, match="no webhooks"):
         operator.reconcile_once(operator.history_webhook)
     assert list_findings() == []
-    kept.story.wait(MINUTE)
+    harness.story.wait(MINUTE)
     operator.reconcile_once(operator.history_webhook)
     assert "no webhooks" in str(list_findings())
     operator.api.failing.clear()
@@ -126,80 +128,81 @@ def test_rejected_webhook_configuration_is_reported_and_does_not_keep_the_operat
     assert list_findings() == []
 
 
-def test_permission_that_a_rollback_takes_from_the_operator_leaves_no_warning(kept, operator):
+def test_permission_that_a_rollback_takes_from_the_operator_leaves_no_warning(harness, operator):
     operator.api.failing[build_write_call("secrets")] = ApiError(
         403, 'secrets is forbidden: User "countersign-operator" cannot create resource "secrets"'
     )
     operator.reconcile_once(operator.health)
     assert (
-        list(check_history_writable(kept.world.list_objects("protectedenvironments"), STORE)) == []
+        list(check_history_writable(harness.world.list_objects("protectedenvironments"), STORE))
+        == []
     )
 
 
-def test_status_condition_and_doctor_command_quote_the_history_write_error(kept, operator):
+def test_status_condition_and_doctor_command_quote_the_history_write_error(harness, operator):
     def findings():
         operator.clock.forward(SOON)
         operator.reconcile_once(operator.health)
         return [
             each.message
             for each in check_history_writable(
-                kept.world.list_objects("protectedenvironments"), STORE
+                harness.world.list_objects("protectedenvironments"), STORE
             )
         ]
 
     assert findings() == []
-    block_store(kept, operator)
+    block_store(harness, operator)
     assert ["cost-centre" in each for each in findings()] == [True]
-    unblock_store(kept, operator)
+    unblock_store(harness, operator)
     assert findings() == []
 
 
 @pytest.mark.parametrize("is_noticed", [True, False])
 def test_deletion_approved_as_restorable_is_denied_while_the_history_cannot_be_written(
-    kept, operator, is_noticed
+    harness, operator, is_noticed
 ):
-    request = request_deletion(kept)
+    request = request_deletion(harness)
     reconcile_with_retention(operator)
-    kept.story.sign(request, "bob")
+    harness.story.sign(request, "bob")
     reconcile_with_retention(operator)
-    block_store(kept, operator)
+    block_store(harness, operator)
     if is_noticed:
         reconcile_with_retention(operator, after=SOON)
-    denied = kept.story.delete()
+    denied = harness.story.delete()
     assert (denied.allowed, "cost-centre" in denied.message) == (False, True)
-    unblock_store(kept, operator)
-    assert kept.story.delete().allowed
+    unblock_store(harness, operator)
+    assert harness.story.delete().allowed
 
 
-def test_deletion_approved_as_unrecoverable_does_not_wait_for_a_writable_history(kept, operator):
-    block_store(kept, operator, "configmaps")
-    request = request_deletion(kept)
+def test_deletion_approved_as_unrecoverable_does_not_wait_for_a_writable_history(harness, operator):
+    block_store(harness, operator, "configmaps")
+    request = request_deletion(harness)
     reconcile_with_retention(operator)
-    kept.story.sign(request, "bob")
+    harness.story.sign(request, "bob")
     assert not parse_data_retention_message(
         reconcile_with_retention(operator, after=SOON)["kept"]
     ).objects
-    assert kept.story.delete().allowed
+    assert harness.story.delete().allowed
     assert (
-        parse_json(get_retention_record(kept.world, request)["data"]["record"])["history"][
+        parse_json(get_retention_record(harness.world, request)["data"]["record"])["history"][
             "promised"
         ]
         is False
     )
 
 
-def test_pvc_deletion_does_not_need_the_history_store(kept, operator):
+def test_pvc_deletion_does_not_need_the_history_store(harness, operator):
     """The deletion's record contains the PVC, and the volume is retained."""
-    create_bound_pvc(kept.world)
-    deletion = kept.world.build_deletion_request(
+    create_bound_pvc(harness.world)
+    deletion = harness.world.build_deletion_request(
         KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
     )
-    kept.story.main.ask(deletion)
+    harness.story.main.ask(deletion)
     reconcile_with_retention(operator)
-    block_store(kept, operator, "configmaps")
-    kept.story.sign(kept.world.list_change_requests()[0].meta.name, "bob")
+    block_store(harness, operator, "configmaps")
+    harness.story.sign(harness.world.list_change_requests()[0].meta.name, "bob")
     reconcile_with_retention(operator, after=SOON)
-    assert kept.story.main.ask(deletion).allowed
+    assert harness.story.main.ask(deletion).allowed
 
 
 @pytest.mark.parametrize("by", [COLLECTOR, FLUX])
@@ -217,72 +220,74 @@ def test_pvc_deletion_does_not_need_the_history_store(kept, operator):
     ],
 )
 def test_deletion_in_a_terminating_namespace_waits_for_the_history_only_if_a_retry_can_help(
-    kept, by, error, waits
+    harness, by, error, waits
 ):
-    kept.create()
-    kept.api.failing[build_write_call("configmaps")] = error
-    assert kept.delete(by=FLUX, stored=False)["allowed"]  # Ordinary work does not wait.
-    mark_namespace_terminating(kept)
+    harness.create()
+    harness.api.failing[build_write_call("configmaps")] = error
+    assert harness.delete(by=FLUX, stored=False)["allowed"]  # Ordinary work does not wait.
+    mark_namespace_terminating(harness)
     if waits:
         with pytest.raises(InvalidReviewError):
-            kept.delete(by=by)
+            harness.delete(by=by)
     else:
-        assert "this change cannot be undone" in kept.delete(by=by)["warnings"][0]
+        assert "this change cannot be undone" in harness.delete(by=by)["warnings"][0]
 
 
-def test_retries_after_denied_secret_writes_leave_one_complete_history_entry(kept):
-    kept.create("key", "secrets", data={"a": "b"})
-    kept.api.failing[build_write_call("secrets")] = POLICY
+def test_retries_after_denied_secret_writes_leave_one_complete_history_entry(harness):
+    harness.create("key", "secrets", data={"a": "b"})
+    harness.api.failing[build_write_call("secrets")] = POLICY
     for _ in range(3):
         with pytest.raises(InvalidReviewError):
-            kept.delete("key", "secrets", by=COLLECTOR)
-    kept.api.failing.clear()
-    kept.delete("key", "secrets", by=COLLECTOR)
-    assert [each.body["object"]["data"] for each in kept.changes()] == [{"a": "b"}]
+            harness.delete("key", "secrets", by=COLLECTOR)
+    harness.api.failing.clear()
+    harness.delete("key", "secrets", by=COLLECTOR)
+    assert [each.body["object"]["data"] for each in harness.changes()] == [{"a": "b"}]
 
 
-def test_objects_deleted_in_a_terminating_namespace_count_as_part_of_the_namespace_deletion(kept):
-    uid = kept.world.get("namespaces", "payments")["metadata"]["uid"]
+def test_objects_deleted_in_a_terminating_namespace_count_as_part_of_the_namespace_deletion(
+    harness,
+):
+    uid = harness.world.get("namespaces", "payments")["metadata"]["uid"]
     signed = ApprovedDeletionScope(frozenset({uid}), KIRO, NOW, NOW + DAY, unused=False)
     for name in ("before", "during"):
-        kept.create(name)
-        kept.delete(name, by=FLUX)
-        mark_namespace_terminating(kept)
+        harness.create(name)
+        harness.delete(name, by=FLUX)
+        mark_namespace_terminating(harness)
     assert [
         each.entry.place.name
-        for each in kept.changes()
+        for each in harness.changes()
         if signed.includes_history_entry(each.entry)
     ] == ["during"]
 
 
 def test_deletion_record_lists_the_namespaces_objects_and_those_missing_from_the_history(
-    kept, operator
+    harness, operator
 ):
     for name in ("recorded", "missed"):
-        kept.create(name, data={"a": "1"})
-    kept.create("key", "secrets", data={"a": "b"})
-    request = request_deletion(kept)
+        harness.create(name, data={"a": "1"})
+    harness.create("key", "secrets", data={"a": "b"})
+    request = request_deletion(harness)
     reconcile_with_retention(operator)
-    kept.story.sign(request, "bob")
+    harness.story.sign(request, "bob")
     reconcile_with_retention(operator)
-    inventory = parse_inventory(get_retention_record(kept.world, request)["data"]["inventory"])
+    inventory = parse_inventory(get_retention_record(harness.world, request)["data"]["inventory"])
     assert {each.place.name for each in inventory} == {"payments", "recorded", "missed"}
     place = ObjectLocation("", "v1", "configmaps", "payments", "missed")
-    real = kept.world.get("configmaps", "missed", namespace="payments")
+    real = harness.world.get("configmaps", "missed", namespace="payments")
     assert is_object_listed_in_inventory(inventory, place, real)
     assert not is_object_listed_in_inventory(inventory, place, {**real, "data": {"a": "forged"}})
 
-    assert kept.story.delete().allowed
-    mark_namespace_terminating(kept)
-    kept.delete("recorded", by=COLLECTOR)
-    block_store(kept, operator)
+    assert harness.story.delete().allowed
+    mark_namespace_terminating(harness)
+    harness.delete("recorded", by=COLLECTOR)
+    block_store(harness, operator)
     reconcile_with_retention(operator, after=SOON)
     operator.reconcile_once(operator.losses)
-    kept.world.delete("namespaces", "payments")
+    harness.world.delete("namespaces", "payments")
     for _ in range(2):
         reconcile_with_retention(operator, after=MINUTE)
         operator.reconcile_once(operator.losses)
-    lost = parse_json(get_retention_record(kept.world, request)["data"]["lost"])
+    lost = parse_json(get_retention_record(harness.world, request)["data"]["lost"])
     assert (lost[0], lost[1].startswith("perhaps Secrets")) == ("configmaps payments/missed", True)
     assert (
         "configmaps payments/missed"
@@ -290,14 +295,15 @@ def test_deletion_record_lists_the_namespaces_objects_and_those_missing_from_the
     )
 
 
-def test_history_entries_carry_the_backup_exclusion_and_helm_owner_labels(kept):
-    kept.create("release", "secrets", data={"a": "b"}, labels={"owner": "helm"})
-    kept.create("key", "secrets", data={"a": "b"})
+def test_history_entries_carry_the_backup_exclusion_and_helm_owner_labels(harness):
+    harness.create("release", "secrets", data={"a": "b"}, labels={"owner": "helm"})
+    harness.create("key", "secrets", data={"a": "b"})
     for name in ("release", "key"):
-        kept.delete(name, "secrets")
+        harness.delete(name, "secrets")
     stored = {
         plural: [
-            each["metadata"]["labels"] for each in kept.world.list_objects(plural, namespace=STORE)
+            each["metadata"]["labels"]
+            for each in harness.world.list_objects(plural, namespace=STORE)
         ]
         for plural in ("configmaps", "secrets")
     }
@@ -307,11 +313,11 @@ def test_history_entries_carry_the_backup_exclusion_and_helm_owner_labels(kept):
     assert sorted(each.get("owner", "") for each in stored["secrets"]) == ["", "helm"]
 
 
-def test_expired_secret_copy_is_deleted_even_without_its_owner_reference(kept, operator):
-    kept.create("key", "secrets", data={"a": "b"})
-    kept.delete("key", "secrets")
-    [body] = kept.world.list_objects("secrets", namespace=STORE)
-    kept.world.update(
+def test_expired_secret_copy_is_deleted_even_without_its_owner_reference(harness, operator):
+    harness.create("key", "secrets", data={"a": "b"})
+    harness.delete("key", "secrets")
+    [body] = harness.world.list_objects("secrets", namespace=STORE)
+    harness.world.update(
         "secrets",
         body["metadata"]["name"],
         lambda each: each["metadata"].pop("ownerReferences"),
@@ -319,7 +325,7 @@ def test_expired_secret_copy_is_deleted_even_without_its_owner_reference(kept, o
     )
     reconcile_with_retention(operator, after=8 * DAY)
     operator.reconcile_once(operator.pruner)
-    assert kept.world.list_objects("secrets", namespace=STORE) == []
+    assert harness.world.list_objects("secrets", namespace=STORE) == []
 
 
 @pytest.mark.parametrize("max_entries", [1000, 20_000])
@@ -335,22 +341,24 @@ def test_number_of_small_history_entries_is_limited(max_entries):
 
 @pytest.mark.parametrize("has_write_failed", [False, True])
 def test_fully_recorded_deletion_reports_a_possible_loss_only_after_a_failed_write(
-    kept, operator, has_write_failed
+    harness, operator, has_write_failed
 ):
-    kept.create(data={"a": "1"})
-    request = request_deletion(kept)
+    harness.create(data={"a": "1"})
+    request = request_deletion(harness)
     reconcile_with_retention(operator)
-    kept.story.sign(request, "bob")
+    harness.story.sign(request, "bob")
     reconcile_with_retention(operator)
-    assert kept.story.delete().allowed
-    mark_namespace_terminating(kept)
-    kept.delete(by=FLUX)
-    kept.world.delete("namespaces", "payments")
+    assert harness.story.delete().allowed
+    mark_namespace_terminating(harness)
+    harness.delete(by=FLUX)
+    harness.world.delete("namespaces", "payments")
     reconcile_with_retention(operator)
     if has_write_failed:
-        operator.health.failed_at = kept.world.now
+        operator.health.failed_at = harness.world.now
     operator.reconcile_once(operator.losses)
-    assert (get_retention_record(kept.world, request)["data"]["lost"] != "[]") is has_write_failed
+    assert (
+        get_retention_record(harness.world, request)["data"]["lost"] != "[]"
+    ) is has_write_failed
     assert ("perhaps Secrets" in reconcile_with_retention(operator)["kept"]) is has_write_failed
 
 
@@ -362,7 +370,9 @@ def test_fully_recorded_deletion_reports_a_possible_loss_only_after_a_failed_wri
         (KIRO, "countersign", True),
     ],
 )
-def test_uninstalling_does_not_warn_that_the_chart_was_not_recorded(kept, by, part_of, is_warned):
-    kept.create(labels={"app.kubernetes.io/part-of": part_of})
-    kept.api.failing[build_write_call("configmaps")] = ApiError(403, "forbidden")
-    assert ("warnings" in kept.delete(by=by)) is is_warned
+def test_uninstalling_does_not_warn_that_the_chart_was_not_recorded(
+    harness, by, part_of, is_warned
+):
+    harness.create(labels={"app.kubernetes.io/part-of": part_of})
+    harness.api.failing[build_write_call("configmaps")] = ApiError(403, "forbidden")
+    assert ("warnings" in harness.delete(by=by)) is is_warned

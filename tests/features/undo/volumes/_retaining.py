@@ -55,7 +55,7 @@ def reconcile_with_retention(operator: OperatorHarness, *, after: timedelta = ti
     request.
     """
     operator.clock.forward(after)
-    for service in (operator.lifecycle, operator.keeping, operator.keeping):
+    for service in (operator.lifecycle, operator.retention, operator.retention):
         operator.watches.deliver_pending_events()
         operator.reconcile_once(service)
     for document in operator.world.list_objects("changerequests"):

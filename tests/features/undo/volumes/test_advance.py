@@ -132,7 +132,7 @@ def test_write_that_races_with_another_does_not_save_a_stale_policy(story, opera
     retain_always(story)
     operator.watches.deliver_pending_events()
     set_spec(story.world, volume, persistentVolumeReclaimPolicy="Retain")
-    operator.reconcile_once(operator.keeping)
+    operator.reconcile_once(operator.retention)
     assert get_retention_state(story.world, volume) == ("Retain", False)
     settle(operator)
     delete_pvc(story.world, volume)
@@ -352,7 +352,7 @@ def test_stale_cache_does_not_free_a_volume_that_was_just_released(story, operat
     settle(operator)
     story.wait(8 * DAY)
     delete_pvc(story.world, volume)
-    operator.reconcile_once(operator.keeping)
+    operator.reconcile_once(operator.retention)
     assert get_retention_state(story.world, volume) == RETAINED
 
 
@@ -405,7 +405,7 @@ def test_discarding_an_approved_deletion_frees_only_released_volumes(
         settle(operator)
     annotate_retention_record(story.world, request, discard="true")
     operator.watches.deliver_pending_events()
-    operator.reconcile_once(operator.keeping)
+    operator.reconcile_once(operator.retention)
     assert get_retention_state(story.world, volume) == state
 
 
@@ -552,6 +552,6 @@ def test_condition_is_not_true_for_an_environment_that_appeared_during_the_pass(
     # A snapshot's mappings follow the cache, but its index of environments does not.
     object.__setattr__(snapshot, "environments", story.world.snapshot().environments)
     operator.watches.deliver_pending_events()
-    operator.reconcile_once(operator.keeping, snapshot)
+    operator.reconcile_once(operator.retention, snapshot)
     assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
     assert get_retention_state(story.world, volume) == RETAINED

@@ -29,7 +29,7 @@ def lock(operator, volume):
 def run_failing_pass(operator):
     operator.watches.deliver_pending_events()
     with pytest.raises(ApiError, match="locked"):
-        operator.reconcile_once(operator.keeping)
+        operator.reconcile_once(operator.retention)
 
 
 @pytest.fixture(autouse=True)
@@ -53,7 +53,7 @@ def test_own_work_that_fails_slowly_does_not_use_up_every_pass(story, operator):
     for _ in range(2):
         operator.watches.deliver_pending_events()
         with suppress(ApiError):
-            operator.reconcile_once(operator.keeping)
+            operator.reconcile_once(operator.retention)
     assert get_retention_state(story.world, older) == RETAINED
 
 

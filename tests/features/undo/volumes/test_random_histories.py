@@ -167,7 +167,7 @@ class History:
 
     def run_operator(self, *, is_cache_stale=False):
         operator = self.operator
-        for reconciler in (operator.lifecycle, operator.keeping, operator.keeping):
+        for reconciler in (operator.lifecycle, operator.retention, operator.retention):
             if not is_cache_stale:
                 operator.watches.deliver_pending_events()
             with suppress(CountersignError):

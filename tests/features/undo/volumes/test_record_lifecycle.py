@@ -253,7 +253,7 @@ def test_pvc_that_binds_a_retained_volume_just_before_retention_ends_keeps_the_v
     # the operator's cache does not have this change yet
     set_volume_phase(story.world, volume, "Bound", uid="new")
     with pytest.raises(ConflictError):
-        operator.reconcile_once(operator.keeping)
+        operator.reconcile_once(operator.retention)
     reconcile_with_retention(operator)
     assert (story.world.get("persistentvolumes", volume) or {})["spec"]["claimRef"]["uid"] == "new"
     assert get_retention_record(story.world, request) is None
