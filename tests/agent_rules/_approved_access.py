@@ -5,6 +5,10 @@ MAIN = {"name": "main", "image": "tools:1", "command": ["clean"]}
 
 
 def grant_permission(story, resource, verb, *, within="payments", account="cleaner"):
+    """Lets the ServiceAccount payments/ACCOUNT use this verb on a resource of the core API group.
+
+    The permission holds in the namespace `within`, or in the whole cluster if that is "".
+    """
     name = f"{account}-{verb}-{resource}-{within}".replace("/", "-")
     story.world.put(
         f"{RBAC}/clusterroles/{name}",

@@ -23,6 +23,11 @@ PRIVILEGED = PrivilegedAccounts(
     any_namespace_roles=frozenset({"strong"}),
     roles=frozenset({("shop", "strong")}),
 )
+"""Beside the built-in controllers, shop/known and every ServiceAccount in `ops` are privileged.
+
+No approval lets an agent use them. Requests are in `shop` by default, so tests write "known" for a
+privileged ServiceAccount. Any other name there, such as "weak", is not privileged.
+"""
 ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), privileged=PRIVILEGED)
 
 
@@ -44,8 +49,11 @@ POLICIES_ONLY = [
 
 
 def assert_denied_everywhere(request, *words, built=ALL):
-    """Asserts that the webhook denies the request, and that the policies that replace the webhook
-    deny it too.
+    """Asserts that the agent is denied, and that other users are allowed the same request.
+
+    "Everywhere" is the usual cluster (ALL), and the clusters in which policies replace the webhook
+    (POLICIES_ONLY). Only the usual cluster's message must contain `words`. With another `built`,
+    only that one is checked. A request that requires approval counts as denied.
     """
     hardened.assert_denied(request, *words, built=built)
     # A webhook of a release without the agent rules reads the pod itself, so no policy denies that

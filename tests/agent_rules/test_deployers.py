@@ -1,4 +1,11 @@
-"""Writes to Flux and Argo CD objects are evaluated by the ServiceAccount that applies them."""
+"""An agent's write to a Flux or Argo CD object is allowed, requires approval or is denied. That
+depends on the ServiceAccount with which the tool applies the object's manifests.
+
+- "weak" is not privileged.
+- "cleaner" is privileged, and reviewers can approve its use (the fixture `harness`).
+- "known" is privileged, and nobody can approve its use (PRIVILEGED in _escalating.py).
+- Argo CD, and Flux without a ServiceAccount, count as cluster-admin.
+"""
 
 from dataclasses import replace
 
@@ -28,14 +35,22 @@ GROUPS = {
 WITHOUT_LABELS = compile_admission_objects(
     replace(SITE, mutating=False), IDENTITIES, (DEFAULT,), privileged=PRIVILEGED
 )
+"""The admission objects of a cluster without our mutating policy, as before Kubernetes 1.36.
+
+There, an agent's write may lack the agent label.
+"""
 GIT = {"kind": "GitRepository", "name": "shop", "namespace": "payments"}
 
 
-def build_update_request(plural, old=None, annotations=None, **new):
-    after = build_object(**{"spec": old or {}, **new})
+def build_update_request(plural, old_spec=None, annotations=None, **new_fields):
+    """Builds kiro's update of an object that has `old_spec`.
+
+    The update sets `annotations`, and replaces the top-level fields in `new_fields`, like `spec`.
+    """
+    after = build_object(**{"spec": old_spec or {}, **new_fields})
     after["metadata"] = {**after["metadata"], "annotations": annotations or {}}
     return build_labelled_request(
-        "UPDATE", plural, after, build_object(spec=old or {}), group=GROUPS[plural]
+        "UPDATE", plural, after, build_object(spec=old_spec or {}), group=GROUPS[plural]
     )
 
 
@@ -46,16 +61,22 @@ def build_update_request(plural, old=None, annotations=None, **new):
             build_labelled_request("CREATE", plural, build_object(spec={}), group=group)
             for plural, group in GROUPS.items()
         ),
+        # An unknown field may affect what is deployed.
         *(build_update_request(plural, spec={"fieldOfALaterVersion": 1}) for plural in GROUPS),
         build_update_request("kustomizations", {"path": "./shop"}, spec={}),
+        # Without its ServiceAccount, Flux may act as cluster-admin.
         build_update_request(
             "kustomizations", {"serviceAccountName": "weak"}, spec={"serviceAccountName": ""}
         ),
+        # With a kubeConfig, "weak" is an account of another cluster, with unknown permissions.
         build_update_request(
             "kustomizations", spec={"serviceAccountName": "weak", "kubeConfig": {}}
         ),
+        # This ServiceAccount is privileged.
         build_update_request("kustomizations", spec={"serviceAccountName": "known"}),
+        # Flux remediates a release that times out, which may uninstall it.
         build_update_request("helmreleases", spec={"timeout": "1s"}),
+        # This forces a Helm upgrade, which runs the release's hooks.
         build_update_request("helmreleases", annotations={"reconcile.fluxcd.io/forceAt": "1"}),
         build_update_request(
             "applications", spec={"syncPolicy": {"syncOptions": ["Replace=true"]}}
@@ -65,6 +86,7 @@ def build_update_request(plural, old=None, annotations=None, **new):
             {"syncPolicy": {"automated": {}}},
             spec={"syncPolicy": {"automated": {"allowEmpty": True}}},
         ),
+        # Each of these syncs prunes, forces, or overrides the Application's spec.
         *(
             build_update_request("applications", operation={"sync": sync})
             for sync in (
@@ -80,6 +102,7 @@ def build_update_request(plural, old=None, annotations=None, **new):
 )
 def test_agent_cannot_change_what_gitops_deploys_with_a_privileged_service_account(asked):
     assert_denied_everywhere(asked)
+    # The denial must not depend on the agent label in a cluster where that label may be missing.
     unlabelled = {**asked.object, "metadata": {**asked.object["metadata"], "labels": {}}}
     hardened.assert_denied(replace(asked, object=unlabelled), built=WITHOUT_LABELS)
 
@@ -115,16 +138,19 @@ def test_harmless_updates_of_gitops_objects_are_allowed(asked):
 
 @pytest.fixture
 def harness():
+    """The ServiceAccount payments/cleaner may delete PVCs here, which makes it privileged."""
     made = HistoryHarness()
     grant_permission(made.story, "persistentvolumeclaims", "delete")
     return made
 
 
 def build_generation(generation, **spec):
+    """Builds the object `shop` with this `metadata.generation` and this spec."""
     return {"metadata": {"name": "shop", "uid": "1", "generation": generation}, "spec": spec}
 
 
 def send_write(harness, plural, old, new):
+    """Returns the agent rules' answer to kiro's update, or to its creation if `old` is None."""
     operation = Operation.UPDATE if old else Operation.CREATE
     request = harness.world.build_admission_request(
         KIRO_USER, operation, plural, "shop", namespace="payments", old=old, new=new
@@ -148,10 +174,13 @@ def test_changing_a_flux_source_is_checked_against_the_most_privileged_object_th
     create_source_consumer(harness, name="unrelated", sourceRef={**GIT, "name": "other"})
     create_source_consumer(harness, name="weak", sourceRef=GIT, serviceAccountName="weak")
     assert change_source_branch(harness).allowed
+    # Once a privileged ServiceAccount deploys from the source, a change requires approval.
     create_source_consumer(harness, sourceRef=GIT, serviceAccountName="cleaner")
     assert harness.story.sign(get_change_request_name(change_source_branch(harness))).allowed
     assert change_source_branch(harness).reason is Reason.APPROVED
     assert change_source_branch(harness, "another").reason is Reason.PENDING
+    # This HelmRelease uses the source through a HelmChart. It has no ServiceAccount, so it counts
+    # as cluster-admin. Now the agent may neither change the source nor create one of that name.
     create_source_consumer(harness, "helmcharts", "chart", sourceRef=GIT)
     create_source_consumer(
         harness,
@@ -225,6 +254,8 @@ def test_request_to_deploy_as_a_privileged_account_also_shows_the_unchanged_spec
     assert harness.story.sign(
         get_change_request_name(send_write(harness, "kustomizations", old, new))
     ).allowed
+    # The path was "empty" before too. Reviewers approve the whole new spec, so each of its fields
+    # is shown as new.
     assert 'spec.path: absent -> "empty"' in harness.world.list_change_requests()[0].change.lines
     assert send_write(harness, "kustomizations", old, new).reason is Reason.APPROVED
 
@@ -263,6 +294,7 @@ def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_i
 
 @pytest.mark.parametrize("flag", ["prune", "allowEmpty"])
 def test_turning_automated_sync_on_with_pruning_always_requires_approval(harness, flag):
+    """It does so even if the agent itself turned automated sync off."""
     automated = build_generation(1, syncPolicy={"automated": {}})
     manual = build_generation(2)
     harness.send_review("UPDATE", "applications", automated, manual, KIRO)
@@ -271,6 +303,7 @@ def test_turning_automated_sync_on_with_pruning_always_requires_approval(harness
     request = get_change_request_name(send_write(harness, "applications", manual, pruning))
     assert harness.story.sign(request).allowed
     assert send_write(harness, "applications", manual, pruning).reason is Reason.APPROVED
+    # The approval does not let the same update start a sync that prunes. Agents may never do that.
     with_sync = pruning | {"operation": {"sync": {"prune": True}}}
     assert send_write(harness, "applications", manual, with_sync).reason is Reason.FORBIDDEN
 

@@ -42,10 +42,25 @@ def build_creation(labels, *, by=KIRO):
 
 
 def evaluate(old, new):
-    about = ("", "v1", "namespaces", "", "payments", "payments", UserInfo(KIRO))
-    documents = (build_namespace(new), build_namespace(old))
-    request = Request("1", Operation.UPDATE, *about, *documents, dry_run=False)
-    return evaluate_label_change(RuleContext(request, None, build_snapshot(DEFAULT), None))
+    """Returns the AccessRequest that reviewers must approve for kiro's change of these labels."""
+    request = Request(
+        uid="1",
+        operation=Operation.UPDATE,
+        group="",
+        version="v1",
+        resource="namespaces",
+        subresource="",
+        namespace="payments",
+        name="payments",
+        user=UserInfo(KIRO),
+        object=build_namespace(new),
+        old_object=build_namespace(old),
+        dry_run=False,
+    )
+    context = RuleContext(
+        request, who=None, snapshot=build_snapshot(DEFAULT), privileged_accounts=None
+    )
+    return evaluate_label_change(context)
 
 
 @pytest.mark.parametrize(
@@ -89,7 +104,8 @@ def test_safe_first_labels_other_labels_and_peoples_changes_do_not_reach_the_web
     assert collect_denials(AGENTS_ONLY, update) == []
 
 
-def test_agent_is_told_to_create_a_privileged_namespace_first_and_then_label_it():
+def test_agent_is_told_to_create_the_namespace_without_the_privileged_label_and_then_add_it():
+    """An approval names the namespace by its UID, so the namespace must exist first."""
     [said] = collect_denials(AGENTS_ONLY, build_creation(PRIVILEGED))
     assert "Create the namespace without that label, and then add it" in said
 
@@ -97,6 +113,9 @@ def test_agent_is_told_to_create_a_privileged_namespace_first_and_then_label_it(
 @pytest.mark.parametrize("built", POLICIES_ONLY)
 @pytest.mark.parametrize("write", [build_creation(PRIVILEGED), build_update({}, PRIVILEGED)])
 def test_policies_that_replace_the_webhook_deny_privileged_and_promise_no_approval(built, write):
+    """Only the webhook can open a change request. So where policies enforce the rule instead, their
+    message says that the write needs an approval "which Countersign cannot request now".
+    """
     [said] = collect_denials(built, write)
     assert "Countersign cannot request now" in said
 
@@ -106,11 +125,13 @@ def test_approval_covers_the_old_and_new_values_and_no_other_label():
     assert evaluate(RESTRICTED, {LEVEL: "baseline", "team": "shop"}) == baseline
     assert evaluate(RESTRICTED, {LEVEL: "privileged"}).digests.new != baseline.digests.new
     assert evaluate(PINNED, {LEVEL: "baseline"}).digests.new != baseline.digests.new
+    # `lines` is what reviewers read. The first line is a fixed warning.
     assert baseline.digests.lines[1:] == (f'metadata.labels."{LEVEL}": "restricted" -> "baseline"',)
 
 
 def test_hash_of_a_request_to_remove_the_level_matches_the_known_test_vector():
     """Never change this digest, because existing signatures cannot be migrated."""
+    # The update removes the label. "namespaces/relabel" is the target of this kind of request.
     access = evaluate(RESTRICTED, {})
     assert (access.target.resource, access.target.uid) == ("namespaces/relabel", "u1")
     assert (

@@ -24,7 +24,7 @@ WAIT = (
 
 
 @pytest.fixture(autouse=True)
-def _words_alone(monkeypatch):
+def _disable_color(monkeypatch):
     monkeypatch.setenv("NO_COLOR", "1")
 
 
@@ -131,7 +131,13 @@ def test_add_aborts_if_the_object_changed_while_it_waited_for_confirmation():
     old, new = ({"name": name, "publicKey": f"ssh-ed25519 {name}"} for name in ("old", "new"))
     cluster = FakeKubectl(build_reviewer(usernames=["bob"], keys=[old]))
     person = cluster.build_interactive_terminal()
-    person.prompt = lambda _: cluster.put(build_reviewer(usernames=["bob"], keys=[])) or "y"
+
+    def remove_key_and_confirm(_question):
+        """Somebody else removes the old key while the command waits for the answer."""
+        cluster.put(build_reviewer(usernames=["bob"], keys=[]))
+        return "y"
+
+    person.prompt = remove_key_and_confirm
     with pytest.raises(CountersignError, match="Somebody has changed Reviewer bob in the meantime"):
         apply_manifests(cluster, person, [build_reviewer(keys=[new])])
     assert cluster.written == []
@@ -146,6 +152,7 @@ def test_patch_includes_the_resource_version_to_detect_conflicts():
         apply_manifests(
             cluster, cluster.build_interactive_terminal("y"), [build_reviewer(teams=["sre"])]
         )
+    # The last argument for kubectl is --patch=JSON.
     assert '"resourceVersion": "7"' in write.call_args.args[-1]
 
 
@@ -189,8 +196,11 @@ def test_invalid_object_is_rejected_before_the_confirmation():
 @pytest.mark.parametrize(
     ("exists", "said"),
     [
+        # For a patch, the API server only warns. kubectl fails because of --warnings-as-errors.
         (True, 'Warning: unknown field "spec.teams"\nerror: 1 warning received'),
+        # The warning also counts if the dry run is denied because the change requires approval.
         (True, 'Warning: unknown field "spec.teams"\nError from server (Forbidden): DRY RUN'),
+        # For a creation, the unknown field is an error.
         (
             False,
             'Error from server (BadRequest): strict decoding error: unknown field "spec.teams"',
@@ -198,12 +208,13 @@ def test_invalid_object_is_rejected_before_the_confirmation():
     ],
 )
 def test_nothing_is_written_if_an_older_cluster_does_not_know_a_field(exists, said):
+    """`exists` says whether the Reviewer exists already, and `said` is kubectl's error output."""
     stored = [build_reviewer(usernames=["bob"])] if exists else []
     cluster = FakeKubectl(*stored)
+    # The dry run of a patch goes through `run_text`, and a creation through `send_manifest`.
+    failing_method = "run_text" if exists else "send_manifest"
     with (
-        patch.object(
-            cluster, "run_text" if exists else "send_manifest", side_effect=KubectlError(said, said)
-        ),
+        patch.object(cluster, failing_method, side_effect=KubectlError(said, said)),
         pytest.raises(
             CountersignError,
             match=r"older version of Countersign, which does not support spec\.teams",

@@ -99,6 +99,10 @@ class ApiResponse:
 
     @property
     def outcome(self) -> str:
+        """The outcome that the webhook's denial names, such as Pending, Rejected or Forbidden.
+
+        It is "" for any other response, including a denial by an admission policy.
+        """
         return self.causes.get("outcome", "")
 
     @property
@@ -113,6 +117,7 @@ class ApiResponse:
 
     @property
     def fault(self) -> str:
+        """Why the webhook found an object invalid. For an Approval, it is an `ApprovalFault`."""
         return self.causes.get("fault", "")
 
     @property
@@ -136,6 +141,7 @@ class ApiResponse:
         return self.request
 
     def passed(self) -> None:
+        """Asserts that the request succeeded."""
         assert self.ok, f"not let through: {self}"
 
     def refused(self, *words: str) -> None:
@@ -166,7 +172,11 @@ def build_tls_context(credentials: Credentials) -> ssl.SSLContext:
 
 
 class Api:
-    """One user's connection to the API server. Close it, or use it as a context manager."""
+    """One user's connection to the API server. Close it, or use it as a context manager.
+
+    `request` and `update` return the response to their write even if it is an error. `get`, `list`,
+    `create`, `replace`, `patch`, `apply` and `delete` raise ApiError instead.
+    """
 
     def __init__(self, credentials: Credentials, *, timeout: float = 30) -> None:
         headers = {"Authorization": f"Bearer {credentials.token}"} if credentials.token else {}

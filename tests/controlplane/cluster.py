@@ -67,6 +67,7 @@ class Cluster(RunningCluster):
         user: str = "admin",
         name: str = "",
     ) -> str:
+        """Creates a namespace, and returns its name: `name`, or `word` with a random suffix."""
         name = name or unique_name(word)
         self.api_as(user).create(path("namespaces"), manifest("Namespace", name, labels=labels))
         return name
@@ -153,6 +154,7 @@ class Cluster(RunningCluster):
         ).passed()
 
     def remove(self, url: str) -> None:
+        """Deletes the object as Alice if it exists, and gets any approvals that this requires."""
         answer = self.send_with_approval(lambda: self.delete("alice", url))
         assert answer.ok or answer.status == httpx.codes.NOT_FOUND, str(answer)
 
@@ -169,6 +171,10 @@ class Cluster(RunningCluster):
         dry_run: bool = False,
         **params: str,
     ) -> ApiResponse:
+        """Sends a request as this user. A denial is returned, and not raised.
+
+        `kind` is the body's content type, and `params` are query parameters.
+        """
         return self.api_as(user).request(
             method, url, body, params | ({"dryRun": "All"} if dry_run else {}), kind
         )
@@ -270,7 +276,7 @@ class Cluster(RunningCluster):
     # --- Reading results ---
 
     def request(self, name: str) -> Json:
-        """Returns the spec of a change request."""
+        """Reads the change request of this name, and returns its spec."""
         return dict(self.api.get(path("changerequests", name))["spec"])
 
     def list_requests_for_target(self, target: str) -> list[Json]:

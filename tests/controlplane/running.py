@@ -268,8 +268,9 @@ class RunningCluster:
     # --- Logs ---
 
     def decisions(self) -> list[dict[str, Any]]:
-        """Returns the decision log of all replicas from the beginning, without the records in
-        `attempts`.
+        """Returns `records` without those in `attempts`.
+
+        Not all of them have a `decision`: the record of a process's start, for example, has none.
         """
         return [each for each in self.records() if "attempted" not in each]
 
@@ -278,7 +279,7 @@ class RunningCluster:
         return [each for each in self.records() if "attempted" in each]
 
     def records(self) -> list[dict[str, Any]]:
-        """The whole decision log."""
+        """Returns the whole decision log of all replicas, including what earlier tests caused."""
         self._backend.collect_logs()
         return jsonlines.read(self.paths.decisions_log)
 

@@ -17,6 +17,7 @@ from tests.support.objects import (
 LATER = NOW + 30 * MINUTE
 TWO = build_change_request(required=2)
 ONE = build_change_request()
+"""ONE and TWO are named after the number of approvals that they require."""
 PEOPLE = tuple(build_person(name) for name in ("alice", "bob", "carol", "dave"))
 
 
@@ -27,6 +28,7 @@ def compute_request_state(
 
 
 BOTH = build_change_request(environments=("a", "b"), required=1)
+"""A request in both of the environments SRE and WEB, whose reviewers are in TEAMS."""
 SRE, WEB = build_environment("a", teams=("sre",)), build_environment("b", teams=("web",))
 TEAMS = (
     build_person("bob", teams=("sre",)),

@@ -5,6 +5,7 @@ from tests.controlplane.api import path
 
 
 def run_plugin(person, command, code=0):
+    """Runs `kubectl countersign COMMAND`, asserts its exit status, and returns its output."""
     ran = person.run(f"kubectl countersign {command}")
     assert ran.code == code, ran.text
     return ran.text

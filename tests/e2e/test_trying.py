@@ -1,5 +1,8 @@
-"""An environment in Audit mode records who would have been denied, and blocks nobody. Change
-requests and the audit log reveal a truncated decision log.
+"""An environment in Audit mode records whom it would have denied, and itself denies nobody. Agents
+are still denied here, because the environment `default` covers the same namespaces and is enforced.
+
+The last test has another subject: change requests and the audit log reveal a truncated decision
+log.
 """
 
 import json
@@ -14,14 +17,18 @@ from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, u
 
 @pytest.fixture
 def trial(cluster):
-    """An environment in Audit mode with `protectFrom: Everyone`. The API server already sends
-    humans' deletions to the webhook.
+    """Creates an environment in Audit mode with `protectFrom: Everyone`, and yields its name.
+
+    It covers the namespaces whose label TEAM has that name as its value. The fixture waits until
+    the API server sends humans' deletions in them to the webhook.
     """
     team = unique_name("trial")
+    # The admin is exempt, so that the tests can clean up. `except` is a keyword, hence the `**`.
     with cluster.api.temporary(
         ENVIRONMENTS, environment(team, team, "Everyone", mode="Audit", **{"except": [ADMIN]})
     ) as url:
         probe = cluster.namespace("probe", {TEAM: team})
+        # Wait until alice's dry run is allowed and appears in the decision log.
         waiting.until(
             lambda: (
                 cluster.delete_namespace("alice", probe, dry_run=True).ok
@@ -29,6 +36,8 @@ def trial(cluster):
             ),
             "people's deletions were to be recorded",
         )
+        # The webhook configuration may still have an entry for an earlier test's environment. Once
+        # this environment is in force, the operator has rewritten the configuration.
         waiting.until(
             lambda: cluster.condition(url, "InForce")["status"] == "True",
             "no entry of an environment before was to be left",
@@ -62,11 +71,13 @@ def test_audit_mode_records_humans_and_machines_while_agents_are_denied(cluster,
 
 
 def test_audit_mode_blocks_nobody_while_the_webhook_is_down(cluster, trial):
-    """Uses two namespaces: a human deletes one that only the Audit environment covers, and an agent
-    tries the other, which fails closed as usual.
+    """The Audit environment does not stop alice from deleting `mine` and its PVC.
+
+    The agent's deletion of `its` fails closed as usual, because `default` protects from agents.
     """
     mine, its = (cluster.namespace("tried", {TEAM: trial}) for _ in range(2))
     data = cluster.create_pvc(mine)
+    # This value means that only an environment in Audit mode protects the namespace from everyone.
     cluster.wait_for_protection_label(mine, "Everyone-on-trial")
     cluster.stop_webhook()
     try:

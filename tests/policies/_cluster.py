@@ -85,6 +85,7 @@ PAYMENTS = ProtectedEnvironment(
 GOLD = ProtectedEnvironment(Meta("gold"), ProtectFrom.EVERYONE, Selector({"tier": "gold"}))
 ALL = compile_admission_objects(SITE, IDENTITIES, (DEFAULT, PAYMENTS, GOLD))
 AGENTS_ONLY = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,))
+"""The admission objects of a cluster whose only environment protects from agents, not people."""
 AGENT_LABELS = {LABEL_AGENT: "kiro"}
 """The label that our mutating policy has already added to an agent's object when validation begins.
 """

@@ -30,6 +30,7 @@ KIRO, ALICE, DEPLOYER = (
     "system:serviceaccount:ci:deployer",
 )
 GARDENER = "system:serviceaccount:kube-system:deployment-controller"
+"""A built-in controller. It is unrelated to the Gardener project."""
 
 
 IDENTITIES = (
@@ -73,6 +74,7 @@ def build_request(
     place: str = "shop",
     **more: Any,
 ) -> SimulatedRequest:
+    """Builds a request, by default kiro's for the object `x`. `place` is the namespace."""
     name = more.pop("name", "x")
     return SimulatedRequest(
         user, operation, resource, object=new, old=old, namespace=place, name=name, **more

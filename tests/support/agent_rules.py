@@ -18,6 +18,7 @@ from tests.support.operator import ManualWatches
 from tests.support.replicas import run_sync
 
 REQUIRES_APPROVAL_PREFIX = "Waits for signatures: tell the person you work for."
+"""How `evaluate_agent_rules` marks a request that requires approval. The product never says it."""
 
 
 class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance attributes
@@ -26,7 +27,11 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
         return build_snapshot(*self.settings)
 
     def evaluate_agent_rules(self, ask):
-        """Returns the webhook's reason for denying the request, or "" if it allows the request."""
+        """Returns the webhook's reason for denying the request, or "" if it allows the request.
+
+        If the request requires approval, the reason is REQUIRES_APPROVAL_PREFIX and the first line
+        of what reviewers would read.
+        """
         resource, _, part = ask.resource.partition("/")
         user = UserInfo(ask.user, groups=frozenset(ask.groups))
         about = (ask.group, "v1", resource, part, ask.namespace, ask.name)
@@ -52,6 +57,10 @@ class CompiledAdmissionObjects(tuple):  # noqa: SLOT001  # it needs instance att
 def compile_admission_objects(
     site, identities, environments, reviewers=(), privileged=BASELINE_PRIVILEGED_ACCOUNTS
 ):
+    """Returns the admission objects that the operator would write. Tests call them `built`.
+
+    `site` is the ClusterConfig, and `privileged` says which ServiceAccounts are privileged.
+    """
     built = CompiledAdmissionObjects(
         compiling.build_admission_objects(site, identities, environments, reviewers, privileged)
     )

@@ -39,6 +39,9 @@ class FakeKubectl:
 
     `username` is what `kubectl auth whoami` returns, and `agent` is what it returns with an agent's
     credentials. Any other command must have an entry in `answers`, keyed by its arguments.
+
+    `shown` is all that was printed to the terminal. `written` has the verb and manifest of each
+    write that a command sent. `put` stores an object without adding to `written`.
     """
 
     def __init__(self, *objects, username="bob@example.com", answers=None):
@@ -55,6 +58,7 @@ class FakeKubectl:
             self.put(each)
 
     def build_interactive_terminal(self, *lines: str) -> Terminal:
+        """Returns a terminal at which the user types these lines, one for each prompt."""
         return Terminal(self.screen, FakeTty("".join(f"{line}\n" for line in lines)))
 
     def build_redirected_terminal(self) -> Terminal:

@@ -163,6 +163,11 @@ class WebhookReplica:
     def ask(
         self, request: Request, *, seconds: float = 8.0, rules: bool = False
     ) -> AdmissionAnswer:
+        """Returns the webhook's answer to an admission request. The request is not carried out.
+
+        `seconds` is the time until the deadline. With `rules`, the request arrives at the endpoint
+        of the agent rules.
+        """
         return run_sync(
             self.review.answer_admission_request(
                 request, deadline=self.clock.monotonic() + seconds, rules=rules
@@ -202,6 +207,7 @@ class WebhookScenario:
         sponsors: tuple[str, ...] = ("alice",),
         subjects: list[Json] | None = None,
     ) -> UserInfo:
+        """Creates an AgentIdentity, and returns the user of the ServiceAccount agents/NAME."""
         named = [{"kind": "ServiceAccount", "namespace": "agents", "name": name}]
         self.world.create(
             "agentidentities",
@@ -221,6 +227,10 @@ class WebhookScenario:
     def add_namespace(
         self, name: str, *, claims: int = 0, balancers: int = 0, **marks: Any
     ) -> None:
+        """Creates a namespace with `claims` PVCs and `balancers` LoadBalancer Services.
+
+        `marks` are its `labels` and `annotations`.
+        """
         self.world.create("namespaces", name, **marks)
         for index in range(claims):
             self.world.create("persistentvolumeclaims", f"data-{index}", namespace=name, spec={})
@@ -243,6 +253,10 @@ class WebhookScenario:
         at: WebhookReplica | None = None,
         dry_run: bool = False,
     ) -> AdmissionAnswer:
+        """Asks the webhook whether `by`, by default kiro, may delete the namespace.
+
+        The namespace stays in the world even if the answer is yes. `at` is the replica to ask.
+        """
         return (at or self.main).ask(
             self.world.build_deletion_request(by or KIRO_USER, "namespaces", name, dry_run=dry_run)
         )
@@ -330,6 +344,7 @@ class WebhookScenario:
         return answer
 
     def wait(self, span: timedelta) -> None:
+        """Advances the world's clock. No real time passes."""
         self.world.now += span
 
 
@@ -346,7 +361,7 @@ def get_status_cause(answer: AdmissionAnswer, name: str) -> str:
 
 
 def get_change_request_name(answer: AdmissionAnswer) -> str:
-    """Returns the name of the change request that a denial refers to."""
+    """Asserts that the answer refers to a change request, and returns that request's name."""
     kind, _, name = get_status_cause(answer, "changeRequest").partition("/")
     assert kind == "changerequests.kube-countersign.dev", f"{answer.reason}: {answer.message}"
     return name

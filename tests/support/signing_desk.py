@@ -120,6 +120,7 @@ class FakeReviewKubectl(FakeKubectl):
         return build_snapshot(*self.requests.values(), *self.approvals, *people, *self.environments)
 
     def write_status(self) -> None:
+        """Updates every change request's status as the operator would, if `operator_works`."""
         if not self.operator_works:
             return
         now = NOW + MINUTE

@@ -69,6 +69,7 @@ class InMemoryCluster:
         )
 
     def drop(self, path: str) -> None:
+        """Deletes the object at this path. Unlike `delete`, it leaves a namespace's contents."""
         self._record_event("DELETED", path, self.objects[path])
         del self.objects[path]
 
@@ -105,6 +106,7 @@ class InMemoryCluster:
     def update(
         self, plural: str, name: str, change: Callable[[Json], object], *, namespace: str = ""
     ) -> Json:
+        """Stores a copy of the object that `change` has modified in place, and returns it."""
         path = build_api_path(plural, name, namespace=namespace)
         document = _copy(self.objects[path])
         change(document)
@@ -148,6 +150,7 @@ class InMemoryCluster:
         ]
 
     def snapshot(self) -> Snapshot:
+        """Returns what an up-to-date cache would hold now."""
         return FreezableCache(self).snapshot()
 
     # ── admission requests as the API server would send them to the webhook ──
@@ -298,6 +301,7 @@ class MemoryApi:
         return self.world.objects
 
     def writes(self) -> list[tuple[str, str]]:
+        """Returns the verb and path of every call so far that was not a GET, even if it failed."""
         return [call for call in self.calls if call[0] != "GET"]
 
     async def get(

@@ -18,6 +18,7 @@ def build_creator_metadata(creator, label="agent"):
 
 
 def create_object(story, plural, name="web", *, within="payments", by=KIRO_USER, **parts):
+    """Stores an object that is labelled and annotated as created by `by`, unless that is None."""
     story.world.create(
         plural,
         name,
@@ -27,6 +28,7 @@ def create_object(story, plural, name="web", *, within="payments", by=KIRO_USER,
 
 
 def request_deletion(story, plural, name="web", *, within="payments", by=KIRO_USER):
+    """Returns the webhook's answer to the deletion. The object stays in the world."""
     return story.main.ask(story.world.build_deletion_request(by, plural, name, namespace=within))
 
 
@@ -41,6 +43,7 @@ def create_dependent(story, plural, name, owner, of="web", **options):
 
 
 def approve_deletion(story, plural, name="web", **options):
+    """Requests the deletion, has bob approve it, and returns the change request's name."""
     request = get_change_request_name(request_deletion(story, plural, name, **options))
     assert story.sign(request).allowed
     return request

@@ -19,6 +19,10 @@ from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import CONTEXT, FakeKubectl
 
 IDENTITY = build_agent_manifests("kiro", ["alice@example.com"])[1]
+"""The AgentIdentity of kiro. The manifest before it is the ServiceAccount."""
+ASSISTED = build_group_agent_manifests("assisted", "via-agent")[0]
+"""An AgentIdentity without a ServiceAccount: it matches any user in the group `via-agent`."""
+ASSISTED["metadata"] |= {"uid": "u", "resourceVersion": "1"}
 CONFIG = {
     "clusters": [
         {
@@ -47,6 +51,9 @@ case "$1 $2" in
   *) echo "unexpected: $*" >&2; exit 1 ;;
 esac
 """
+# LOOK, COPY and WAIT are Python programs that `run` starts in the place of an agent.
+# LOOK writes to seen.json its environment, its kubeconfig, the token that the kubeconfig's
+# credential plugin returns, and the modes of the kubeconfig's folder and files.
 LOOK = """\
 import json, os, pathlib, subprocess
 config = pathlib.Path(os.environ["KUBECONFIG"])
@@ -59,7 +66,10 @@ pathlib.Path("seen.json").write_text(json.dumps({
     "modes": [oct(each.stat().st_mode & 0o777) for each in (config.parent, *sorted(config.parent.iterdir()))],
 }))
 """
+# COPY only copies its kubeconfig to seen.json.
 COPY = 'import os, pathlib; pathlib.Path("seen.json").write_text(pathlib.Path(os.environ["KUBECONFIG"]).read_text())'
+# WAIT writes the path of its kubeconfig's folder to `folder`, and sleeps. On SIGTERM or SIGINT, it
+# writes the signal's number to `heard`, and exits with status 7.
 WAIT = """\
 import pathlib, os, signal, sys, time
 def end(number, frame):
@@ -277,10 +287,12 @@ def test_token_renewal_continues_after_the_terminal_is_closed(monkeypatch):
     terminal = fake.build_interactive_terminal()
 
     def run(_command, _environment, renew, _wait):
+        """Replaces the child process. A renewal fails, and so does printing its warning."""
         fake.answers["create", "token", "kiro", "--namespace=agents", "--duration=1h"] = (
             KubectlError("no network")
         )
         monkeypatch.setattr(terminal, "print_line", Mock(side_effect=BrokenPipeError))
+        # `renew` must not raise, and returns the seconds until the next attempt.
         assert renew() > 0
         return 0
 
@@ -353,8 +365,10 @@ def test_run_with_the_new_flag_completes_a_partially_created_agent():
 
 
 def test_run_with_the_new_flag_grants_nothing_to_another_agent_with_the_same_name():
-    [*_, theirs, _] = build_agent_manifests("kiro", ["carol@example.com"], namespace="theirs")
-    fake = build_cluster(theirs)
+    _account, their_identity, _binding = build_agent_manifests(
+        "kiro", ["carol@example.com"], namespace="theirs"
+    )
+    fake = build_cluster(their_identity)
     with pytest.raises(CountersignError, match="Remove --new"):
         run_agent([fake], "kiro", ["true"], terminal=fake.build_interactive_terminal("y"), new=True)
     assert "ClusterRoleBinding" not in [document["kind"] for _, document in fake.written]
@@ -372,12 +386,11 @@ def test_unknown_agent_and_agent_without_service_account_are_errors():
         build_token_kubeconfig(build_cluster(ASSISTED), "assisted", "1h", "")
 
 
-ASSISTED = build_group_agent_manifests("assisted", "via-agent")[0]
-ASSISTED["metadata"] |= {"uid": "u", "resourceVersion": "1"}
-
-
 def set_up_group_identity(home, *groups):
-    """Makes the user's context authenticate as that user, with these groups."""
+    """Makes the fake kubectl return ASSISTED as the AgentIdentity.
+
+    The agent's kubeconfig then authenticates as frank, in `developers` and in these groups.
+    """
     (home / "identity.json").write_text(json.dumps(ASSISTED))
     whoami = {
         "status": {"userInfo": {"username": "frank@example.com", "groups": ["developers", *groups]}}

@@ -60,6 +60,7 @@ _APIS = {
 
 
 def build(kind, name, namespace="shop", *, metadata=None, **parts):
+    """Builds a manifest. `parts` are its top-level fields, such as `spec` or `data`."""
     made = build_manifest(kind, name, namespace, _APIS.get(kind, "v1"))
     made["metadata"] |= metadata or {}
     return made | parts
@@ -73,6 +74,7 @@ def build_binding(name="readers", role="view", namespace="shop", kind="RoleBindi
 
 
 def refer_to(owner):
+    """Builds an entry of `ownerReferences` that names this object."""
     return {
         "apiVersion": owner["apiVersion"],
         "kind": owner["kind"],
@@ -157,6 +159,7 @@ class HistoryCluster(FakeRetentionCluster):
         self.create(default | {"apiVersion": API_VERSION})
 
     def now(self):
+        """Every call advances the time by a second, so that no two changes have the same time."""
         self.time += timedelta(seconds=1)
         return self.time
 
@@ -177,6 +180,7 @@ class HistoryCluster(FakeRetentionCluster):
         return made
 
     def update(self, document, by=KIRO, **parts):
+        """Replaces top-level fields, but merges `metadata`. Returns the history entry's name."""
         old = self.read(document)
         new = old | parts | {"metadata": old["metadata"] | parts.get("metadata", {})}
         name = self.record("UPDATE", old, new, by) if by else ""
@@ -184,6 +188,7 @@ class HistoryCluster(FakeRetentionCluster):
         return name
 
     def delete(self, document, by=KIRO):
+        """Returns the history entry's name. With an empty `by`, nothing is recorded."""
         name = self.record("DELETE", self.read(document), {}, by) if by else ""
         del self.objects[self._build_object_key(document)]
         return name

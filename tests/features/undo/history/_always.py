@@ -78,6 +78,8 @@ def create_crd(harness, *, unserved=()):
 
 
 class Leader(OperatorHarness):
+    """An operator whose `catch_up` runs the reconciler that copies deleted admission objects."""
+
     def __init__(self, harness, **settings):
         super().__init__(harness.world, **settings)
         listeners = self.watches.listeners[build_api_path("configmaps", namespace=STORE)]

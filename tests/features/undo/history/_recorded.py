@@ -30,7 +30,13 @@ _GROUPS = {
 
 
 class HistoryHarness:
-    """All objects are in the namespace payments.
+    """A story with a second webhook replica, which records the history.
+
+    All objects are in the namespace payments.
+
+    `create`, `change` and `delete` write to the world. They send the write to the history as the
+    user `by`, and return the admission response. For `create` and `change`, an empty `by` means
+    that the history does not see the write, and that is the default of `create`.
 
     `stored=False` means that the API server calls the webhook but then does not store the change.
     """
@@ -65,6 +71,11 @@ class HistoryHarness:
                 )
 
     def send_review(self, operation, plural, old, new, by=KIRO, **more):
+        """Sends an admission review to the history's endpoint, and returns the response.
+
+        It advances the clock by a second, and waits for the history's writes. It does not store
+        `new`. `more` adds or replaces fields of the request.
+        """
         self.world.now += timedelta(seconds=1)
         group = _GROUPS.get(plural, "")
         request = {
@@ -112,6 +123,7 @@ class HistoryHarness:
         return answer
 
     def send_raw_request(self, _verb, path):
+        """Answers reads as kubectl would, so that the plugin's code can use this as its cluster."""
         path, _, query = path.partition("?")
         if query:
             return {"items": self.world.list_collection(path)}
@@ -120,22 +132,28 @@ class HistoryHarness:
         return self.world.objects[path]
 
     def changes(self):
+        """Returns the recorded changes as the plugin reads them, with their bodies."""
         reader = HistoryReader(self)
         history = reader.read(EVERYTHING)
         return reader.load_bodies(history, history.list_ordinary_entries(EVERYTHING))
 
     def steps(self, **wishes):
+        """Returns the steps that `undo` would plan. `wishes` are options of `plan_undo`."""
         changes = self.changes()
         live = read_live_objects(self, (each.entry.place for each in changes))
         return plan_undo(changes, live, **wishes)
 
     def step(self, **wishes):
+        """Returns the only step of `steps`, and fails if there is not exactly one."""
         [step] = self.steps(**wishes)
         return step
 
 
 def prune(harness, after=MINUTE):
-    """The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB."""
+    """Advances the clock, runs a new operator's history pruner once, and returns that operator.
+
+    The store of this operator is limited to 1 MiB, so an agent's share is 64 KiB.
+    """
     operator = OperatorHarness(harness.world)
     reconcile_with_retention(operator, after=after)
     operator.reconcile_once(operator.pruner)

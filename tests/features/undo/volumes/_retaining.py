@@ -20,6 +20,7 @@ RETENTION_KEY = "kube-countersign.dev/kept"
 CLAIMS = "persistentvolumeclaims"
 RETAINED = ("Retain", True)
 FREED = ("Delete", False)
+"""RETAINED and FREED are results of `get_retention_state`."""
 OWN_WORK = {
     "labels": {"kube-countersign.dev/agent": "kiro"},
     "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
@@ -138,6 +139,7 @@ def settle(operator, after=timedelta()):
 
 
 def delete_pvc(world, volume):
+    """Deletes the PVC of a volume from `create_bound_pvc`, and marks the volume as Released."""
     world.delete(CLAIMS, volume.removeprefix("pv-"), namespace="payments")
     set_volume_phase(world, volume, "Released")
 
@@ -152,6 +154,7 @@ def get_only_record(world):
 
 
 def read_record(world):
+    """Returns the only retention record's data, and the copies of objects that it holds."""
     record = get_only_record(world)
     packed = base64.b64decode(record["binaryData"]["objects.json.gz"])
     return json.loads(record["data"]["record"]), json.loads(gzip.decompress(packed))
