@@ -83,14 +83,18 @@ def list_agent_grants(identity: AgentIdentity, rbac: Rbac) -> tuple[Grant, ...]:
 
 
 def allows_changes(grant: Grant) -> bool:
-    """Whether it allows changing or deleting objects. Giving a reason does not count."""
+    """Whether the grant allows changing or deleting objects, other than our custom resources.
+
+    Those do not count, because an agent patches its change request to give a reason.
+    """
     return bool(grant.rule.verbs & _CHANGING_VERBS) and grant.rule.groups != {GROUP}
 
 
 def find_writable_namespaces(identity: AgentIdentity, rbac: Rbac, namespaces: set[str]) -> set[str]:
-    """Those of the namespaces in which the agent may change something."""
+    """Those of the namespaces in which the agent may be able to change something."""
     places = {each.namespace for each in list_agent_grants(identity, rbac) if allows_changes(each)}
-    # Only a ServiceAccount's groups are known, and so its permissions.
+    # "" stands for a cluster-wide grant. We know the groups, and so the permissions, only of a
+    # ServiceAccount. Assume that any other subject may write everywhere.
     if "" in places or any(each.kind != SubjectKind.SERVICE_ACCOUNT for each in identity.subjects):
         return namespaces
     return places & namespaces
@@ -119,7 +123,8 @@ def find_unreachable_quorums(
         without_sponsors = replace(snapshot, reviewers=others, identities={})
         for environment in _list_environments_of_agent(identity, snapshot, rbac):
             eligible = list_available_approvers(environment, without_sponsors, now)
-            # The person behind such an agent is either among the eligible, or not registered.
+            # With `sponsorFrom: Username`, the sponsor is whoever runs the agent. If all reviewers
+            # are eligible, a sponsor who is a reviewer is among them, so one more is needed.
             needs_spare = identity.sponsor_from_username and len(eligible) == len(
                 snapshot.reviewers
             )

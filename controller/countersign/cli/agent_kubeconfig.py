@@ -248,6 +248,7 @@ class AgentCredentialFiles:
     @property
     def contexts(self) -> list[AgentContext]:
         """All contexts, starting with those that the user selected."""
+        # The first `_chosen` sets the order. The second wins over `_others` with the same name.
         return list({**self._chosen, **self._others, **self._chosen}.values())
 
     def get_seconds_until_renewal(self, now: datetime) -> float:

@@ -138,7 +138,7 @@ def build_change_request_role_binding(name: str, account: Json) -> Json:
 
 
 def build_bindings_of_limited_agent(name: str) -> list[Json]:
-    """Returns the ClusterRoleBindings of which an agent has one if it is limited to namespaces."""
+    """Returns two ClusterRoleBindings. An agent that is limited to namespaces has at least one."""
     _, watching = _build_rbac_for_watching_namespaces(name, {}, [AGENTS_NAMESPACE])
     return [build_change_request_role_binding(name, {}), watching]
 

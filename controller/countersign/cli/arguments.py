@@ -39,7 +39,7 @@ class _ParserExit(SystemExit):
 
 
 class _Parser(argparse.ArgumentParser):
-    """Names itself when it exits, so that `get_parser_of_command` can find it."""
+    """Attaches itself to the SystemExit that it raises, where `get_parser_of_command` finds it."""
 
     def exit(self, status: int = 0, message: str | None = None) -> NoReturn:
         try:
@@ -125,7 +125,10 @@ def build_subcommand_parser(
 def move_flags_behind_command(
     words: Sequence[str], commands_with_subcommands: Collection[str]
 ) -> list[str]:
-    """Moves kubectl's flags from before the command or subcommand to directly behind it."""
+    """Moves kubectl's flags from before the command or subcommand to directly behind it.
+
+    For example, `--context prod add agent kiro` becomes `add agent --context prod kiro`.
+    """
     flags, rest = _split_leading_flags(words)
     if not rest or rest[0].startswith("-"):
         return list(words)

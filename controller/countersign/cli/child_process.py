@@ -21,6 +21,10 @@ _CREDENTIAL_VARIABLE: Final = re.compile(
     r"|KUBE_?CONFIG|^KUBE_CLIENT_|TOKEN(?!I)|SECRET|PASSW|PASSPHRASE|CREDENTIAL|PRIVATE_?KEY|API_?KEY|ACCESS_?KEY|AGE_KEY|AUTH(_|$)",
     re.IGNORECASE,
 )
+"""Finds names such as AWS_PROFILE, SSH_AUTH_SOCK, KUBECONFIG and GH_TOKEN.
+
+It leaves out AWS_REGION, AWS_CA_BUNDLE and TOKENIZERS_PARALLELISM, which hold no credentials.
+"""
 _MODEL_VARIABLE_PREFIXES: Final = (
     "ANTHROPIC_",
     "CLAUDE_",
@@ -131,7 +135,7 @@ _RENEWAL_JOIN_TIMEOUT: Final = 5.0
 def find_credential_variables(environment: Mapping[str, str]) -> list[str]:
     """Return the environment variables that contain or point to the user's credentials.
 
-    Proxy variables are not included, since the agent needs them too.
+    Proxy variables and those of model providers are not included, since the agent needs them too.
     """
     return sorted(
         name

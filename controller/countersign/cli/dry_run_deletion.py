@@ -48,9 +48,9 @@ that would reopen it.
 
 
 class AttemptOutcome(Enum):
-    HELD = auto()
+    HELD = auto()  # Denied by Countersign, which proves that protection is in force
     RECORDED = auto()  # An environment in Audit mode allowed the request, and recorded it
-    LET_THROUGH = auto()
+    LET_THROUGH = auto()  # Allowed, and without the warning of Audit mode
     UNDECIDED = auto()  # Denied because of an internal error in Countersign
     UNANSWERED = auto()  # Denied because no webhook responds
     NOT_ALLOWED = auto()  # Denied by RBAC or authentication, before admission ran
@@ -211,6 +211,7 @@ def list_impersonable_agents(identities: Sequence[AgentIdentity]) -> list[tuple[
         (identity.meta.name, user)
         # Suspended agents come last, because their requests never reach the webhook.
         for identity in sorted(identities, key=lambda each: each.suspension is not None)
+        # `[1:]` leaves out the anonymous user.
         for user in list_users_agent_can_act_as(identity, Rbac({}, ()))[1:]
         if not user.extra
     ]

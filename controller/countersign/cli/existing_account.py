@@ -12,9 +12,9 @@ from countersign.rbac.bypasses import BYPASSES
 
 
 def may_apply_binding(cluster: KubectlClient, binding: JsonObject) -> bool:
-    """The role countersign-agent-owner may register agents, but bind nothing.
+    """Whether the binding exists already, or the user may create it. Raises KubectlError.
 
-    Raises KubectlError.
+    A user with the role countersign-agent-owner may register agents, but may not bind roles.
     """
     try:
         if not get_existing_object(cluster, binding):
@@ -27,7 +27,11 @@ def may_apply_binding(cluster: KubectlClient, binding: JsonObject) -> bool:
 
 
 def list_registration_warnings(cluster: KubectlClient, manifest: JsonObject) -> Iterator[str]:
-    """Waits for the operator's check of the AgentIdentity's permissions. Raises KubectlError."""
+    """Yields warnings about an agent that was just registered. Raises KubectlError.
+
+    It waits until the operator has checked the agent's permissions for bypasses. The operator
+    writes the result into the condition Held.
+    """
     identity = get_existing_object(cluster, manifest)
     if not read_agent(identity).is_shared:
         yield f"If other people can prompt this agent, run this command again with --shared. Otherwise they can approve their own requests: {MANUAL}agents/shared-agents.md"

@@ -15,6 +15,7 @@ from countersign.kube.document import JsonObject, get_list, get_mapping, get_str
 
 _GROUPS: Final = frozenset({"*", "", "authentication.k8s.io"})
 _IDENTITIES: Final = frozenset({"*", "users", "serviceaccounts", "nodes"})
+"""An RBAC rule can allow acting as another user if it names one of these and one of `_GROUPS`."""
 
 
 def describe_how_agent_can_bypass(
@@ -22,7 +23,8 @@ def describe_how_agent_can_bypass(
 ) -> str:
     """Returns a warning if the agent can bypass Countersign, and otherwise "".
 
-    An agent without a ServiceAccount uses the credentials of `cluster`.
+    An agent without a ServiceAccount uses the credentials of `cluster`, so these are checked first.
+    For every agent, the operator sets the condition Held to False if it finds a direct bypass.
     """
     if not find_agent_service_account(identity):
         remedy = f"Start the agent with a ServiceAccount of its own instead: {MANUAL}agents/register-and-run.md#start-an-agent"
@@ -49,7 +51,9 @@ def _may_impersonate(cluster: KubectlClient, namespace: str) -> bool:
     """
     own = load_current_context(cluster)
     if any(get_string(user, "user", "as") for user in get_list(own, "users")):
-        return True  # the agent is identified only through impersonation, which it can simply omit
+        # The kubeconfig itself impersonates, with `as`. Only that makes the requests count as the
+        # agent's, and the agent can remove the field.
+        return True
     namespace = (
         namespace or get_string(get_list(own, "contexts")[0], "context", "namespace") or "default"
     )
@@ -85,6 +89,7 @@ def _rule_allows_impersonation(rule: JsonObject) -> bool:
     is_about_users = not _GROUPS.isdisjoint(
         get_list(rule, "apiGroups")
     ) and not _IDENTITIES.isdisjoint(get_list(rule, "resources"))
+    # The verb also has narrower forms, such as `impersonate:serviceaccount`.
     return is_about_users and any(
         verb.partition(":")[0] in ("*", "impersonate") for verb in get_list(rule, "verbs")
     )

@@ -11,9 +11,11 @@ EXIT_INTERRUPTED: Final = 130
 
 @contextmanager
 def on_interrupt(handler: Callable[[], None]) -> Iterator[None]:
-    """`handler` runs in the main thread, wherever that is, so it must not wait for a lock.
+    """In this block, Ctrl-C calls `handler` instead of raising KeyboardInterrupt.
 
-    If Ctrl-C is ignored, as in a script's background job, it stays ignored.
+    `handler` interrupts the main thread, which may hold a lock, so it must not wait for one.
+    If Ctrl-C is ignored, as in a script's background job, it stays ignored. Outside the main
+    thread, the block changes nothing.
     """
     previous = signal.getsignal(signal.SIGINT)
     if not callable(previous) or threading.current_thread() is not threading.main_thread():

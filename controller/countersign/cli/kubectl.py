@@ -56,12 +56,12 @@ _T = TypeVar("_T")
 class KubectlError(CountersignError):
     """A request has failed, and `status` says why.
 
-    `answer` is the error as kubectl prints it. `str()` is the same, or advice on how to fix the
-    error if that is known.
+    `message` is for the user, and is what `str()` returns. `answer` is the error as kubectl prints
+    it. The two are the same, unless we know advice on how to fix the error.
     """
 
-    def __init__(self, sentence: str, answer: str = "", status: Status | None = None) -> None:
-        super().__init__(sentence)
+    def __init__(self, message: str, answer: str = "", status: Status | None = None) -> None:
+        super().__init__(message)
         self.answer = answer
         self.status = status or parse_error_text(answer)
 
@@ -110,8 +110,8 @@ class KubectlClient(Hashable, Protocol):
     def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         """Sends one request, and returns the object with which the API server answers.
 
-        The verb is get, create, replace, patch or delete. A patch is a JSON merge patch. Neither
-        the document nor the answer is changed.
+        The verb is get, create, replace, patch or delete. A patch is a JSON merge patch. As with
+        `kubectl --raw`, no field is added to or removed from the document or the answer.
         """
 
     def run_text(self, *arguments: str) -> str:
@@ -147,6 +147,8 @@ class Kubectl:
     `defaults` says whether the user's kuberc defaults apply. They could make a deletion wait for
     confirmation.
 
+    `keyboard` says whether kubectl may read our stdin, so that the user can answer a login prompt.
+
     With `retry_pauses`, a call is repeated after a transient error, once for each pause. A write
     may have been stored although it failed. So each write must be safe to repeat, and the caller
     must expect AlreadyExists, Conflict or NotFound as a result of its own first attempt.
@@ -164,8 +166,8 @@ class Kubectl:
         self.flags = tuple(flags)
         self._retry_pauses = retry_pauses
         self._has_reached_server = False
-        # Errors that outlasted one call's retries. Later calls take only the first half of the
-        # pauses for them, since there may be hundreds.
+        # The causes of errors that one call still had after its last retry. A command may make
+        # hundreds of calls, so a later call with such an error gets only half as many retries.
         self._lasting_errors: set[str] = set()
         self._removed_variables = removed_variables
         self._defaults = defaults
@@ -181,8 +183,12 @@ class Kubectl:
     def share_login(self) -> Iterator[None]:
         """In this block, `send_raw_request` uses one kubectl process, and so one login.
 
-        Never run somebody else's program in it. Where that process cannot start, as on Windows,
-        or cannot serve a request, the request starts its own.
+        That process is a `kubectl proxy`. If it cannot start, as on Windows, or cannot serve a
+        request, the request gets a kubectl process of its own.
+
+        Never run somebody else's program, such as an agent, in this block. The proxy adds the
+        user's credentials to whatever reaches its socket, and that socket can be reached for a
+        moment whenever a broken proxy is replaced.
         """
 
         def interrupt() -> None:
@@ -321,6 +327,7 @@ class Kubectl:
                     return self._retry(run)
                 except KubectlError as error:
                     if self._keyboard and error.status.code in (0, HTTPStatus.UNAUTHORIZED):
+                        # Code 0 means that the API server gave no answer, as after a failed login.
                         # Remember a failed login only for interactive calls. A non-interactive
                         # call prompts nobody, so it can be retried and may work later.
                         self._login_error = error
@@ -335,8 +342,10 @@ class Kubectl:
             try:
                 output = call()
             except KubectlError as error:
-                self._has_reached_server |= bool(error.status.code)
-                # Like kubectl, always obey Retry-After.
+                has_server_answered = error.status.code != 0
+                self._has_reached_server |= has_server_answered
+                # Like kubectl, wait as long as Retry-After says, even without `retry_pauses`. If
+                # that wait would pass the deadline, the error is raised below, with no early retry.
                 if 0 < error.status.retry_after < deadline - time.monotonic():
                     time.sleep(error.status.retry_after)
                     continue
@@ -392,17 +401,20 @@ def _build_error(answer: str, status: Status) -> KubectlError:
 
 
 def _render_json(document: JsonObject) -> str:
-    """Without spaces: a ControllerRevision stores its data verbatim, and Kubernetes compares bytes.
+    """Writes JSON as Kubernetes does in Go: without spaces, and with the same escapes.
 
-    With any other spelling, its controller cannot adopt it.
+    A ControllerRevision stores its data verbatim, and Kubernetes compares that data byte by byte.
+    If we restored one with other spaces or escapes, its controller could not adopt it.
     """
     text = json.dumps(document, separators=(",", ":"), ensure_ascii=False)
     for character in "<>&\u2028\u2029":  # Go escapes exactly these.
         text = text.replace(character, f"\\u{ord(character):04x}")
+    # UTF-8 cannot encode a lone surrogate. This writes it as its JSON escape, such as \ud800.
     return text.encode(errors="backslashreplace").decode()
 
 
 def _build_patch_arguments(path: str, patch: str) -> list[str]:
+    """For example, /apis/apps/v1/namespaces/shop/deployments/web gives deployments.v1.apps/web."""
     location, _, query = path.partition("?")
     found = cast("re.Match[str]", _OBJECT_PATH.fullmatch(location))
     parts = {key: unquote(value or "") for key, value in found.groupdict().items()}
@@ -416,7 +428,10 @@ def _build_patch_arguments(path: str, patch: str) -> list[str]:
 
 
 def _parse_request_timeout(flags: Sequence[str]) -> float | None:
-    """In seconds. `kubectl proxy` checks that flag, but does not apply it."""
+    """Returns the last --request-timeout in seconds, such as 90 for `1m30s`, or None for no limit.
+
+    `kubectl proxy` validates that flag but does not apply it, so KubectlProxy has to.
+    """
     given = [flag.partition("=")[2] for flag in flags if flag.startswith("--request-timeout=")]
     parts = re.findall(r"(\d*\.?\d+)([a-z]*)", "".join(given[-1:]))
     return sum(float(count) * _SECONDS.get(unit, 0) for count, unit in parts) or None
@@ -532,7 +547,8 @@ def run_concurrently(*calls: Callable[[], Any]) -> list[Any]:
                         future.set_exception(error)
 
     try:
-        # Python would wait at exit for the threads of a ThreadPoolExecutor.
+        # These are daemon threads, so that the program can exit after a second Ctrl-C. With a
+        # ThreadPoolExecutor, Python would wait at exit for the calls that are still running.
         for _ in calls[:_MAX_PARALLEL_CALLS]:
             Thread(target=work, daemon=True).start()
         wait(futures)

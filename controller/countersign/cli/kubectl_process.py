@@ -36,7 +36,11 @@ def run_process(
     keyboard: bool,
     stream_output: bool,
 ) -> EndedProcess:
-    """`document` is its input. Without one, it reads our stdin if `keyboard` is true."""
+    """Runs kubectl until it exits, and returns its output and any failure.
+
+    kubectl reads `document` from its stdin. If that is empty and `keyboard` is true, it gets our
+    own stdin, so that the user can answer a login prompt.
+    """
     stdin = None if keyboard else subprocess.DEVNULL
     with subprocess.Popen(  # noqa: S603  # safe: runs kubectl by its full path, without a shell
         command,

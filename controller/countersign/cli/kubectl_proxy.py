@@ -9,7 +9,8 @@ must not outlive this process:
   and any login program, also after `kill -9`.
 
 The proxy only saves time. What it cannot do is left to a plain kubectl, which shows a wrapper's
-prompts, logs in again and follows redirects. That gets only requests that have had no effect.
+prompts, logs in again and follows redirects. A request that the proxy has already sent is left to
+plain kubectl only if it has had no effect, because kubectl sends it again.
 
 The proxy stays in our process group, so that a login program can use the terminal. It ignores
 Ctrl-C, since a command may have writes to finish.
@@ -58,7 +59,7 @@ class ProxyUnavailableError(Exception):
 
 
 class _Connection(http.client.HTTPConnection):
-    auto_open = 0  # The socket's file is gone.
+    auto_open = 0  # Never reconnect: the socket's file is removed once all connections are open.
 
     def __init__(self, path: str, timeout: float | None) -> None:
         super().__init__("localhost")
@@ -216,11 +217,13 @@ class KubectlProxy:
         return answer
 
     def _is_left_to_kubectl(self, method: str, failure: Status) -> bool:
+        """Whether plain kubectl should repeat the request, to log in again or follow a redirect."""
         if failure.reason == LOGIN_FAILED or failure.code == HTTPStatus.UNAUTHORIZED:
-            return self._has_answered  # The first request's login was a new one already.
+            # The first request has just tried to log in, so another login would not help it.
+            return self._has_answered
         if method == "GET":
             return HTTPStatus.MULTIPLE_CHOICES <= failure.code < HTTPStatus.BAD_REQUEST
-        # Any other redirect may follow a write that has succeeded.
+        # Only 307 and 308 ask to repeat a write. Other redirects may follow one that has succeeded.
         return failure.code in (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
 
     def stop(self, why: Status) -> None:

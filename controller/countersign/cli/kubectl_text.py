@@ -1,4 +1,4 @@
-"""The one adapter that reads kubectl's error text. Everything else gets a Status."""
+"""Parses kubectl's error text into a Status, which has the error's code, reason and causes."""
 
 import re
 from typing import Final
@@ -15,7 +15,8 @@ from countersign.cli.status import (
 )
 
 _LOG_LINE: Final = re.compile(r"(?m)^([EIW]\d{4} [\d:.]+|\d{4}/\d\d/\d\d [\d:]+ http\w*:) .*\n")
-# It may follow a login prompt on the same line.
+# Finds `Error from server (NotFound): MESSAGE`, or `The Service "web" is invalid: CAUSES`. Either
+# may follow a login prompt on the same line.
 _SERVER_ERROR: Final = re.compile(
     r"(?s)Error from server(?: \((?P<reason>\w+)\))?:? ?(?P<message>.*)"
     r'|(?P<invalid>The (?:request|\S+ "[^"]*") is invalid(?:: ?(?P<causes>.*))?)'
@@ -40,7 +41,10 @@ _OTHER_ERRORS: Final = (
 
 
 def drop_log_lines(stderr: str) -> str:
-    """Without the lines that kubectl logs before it reports the same error in plain words."""
+    """Removes the lines that kubectl logs before it reports the same error in plain words.
+
+    They begin like `E1122 21:00:00.123456` or `2026/11/22 21:00:00 http:`.
+    """
     return _LOG_LINE.sub("", stderr)
 
 

@@ -28,9 +28,10 @@ _MAX_CHARS_SHOWN: Final = 100
 _FORMATTING: Final = re.compile(r"sep=.?|(```|~~~).*|[\W_]*", re.IGNORECASE)
 """Excel's choice of separator, a Markdown fence, a rule, or an empty row."""
 _INVALID_CHARS: Final = re.compile('[,;<>"\\t\N{REPLACEMENT CHARACTER}]|@[^\\s@]+ ')
-"""Characters that no username has.
+"""Finds a character that no username has, or a space after an address.
 
-They indicate that the file has several columns, is an address book, or is in another encoding.
+The file then has several columns (`bob,sre` or `bob@example.com Bob`), is an address book
+(`Bob <bob@example.com>`), or is in another encoding, which gives the replacement character.
 """
 _COLUMN_HEADER: Final = re.compile(
     r"((primary|work|user|profile)[-_. ]?)?(e-?mail|mail|user|(principal[-_ ]?)?name|login|upn|id|people|person|member|sponsor)"
@@ -44,7 +45,11 @@ _PLACEHOLDER: Final = re.compile(r"null|none|undefined|unknown|n/a|tb[ad]|todo|t
 _DECORATED: Final = re.compile(
     r"^(mailto:|smtp:|[*\[({~@])|[*\])}~.:!?]$|@[^@|/]*[|/][^@]*$", re.IGNORECASE
 )
-"""Finds a link, Markdown, a section's title, punctuation, or a column after an address."""
+"""Finds extra characters around a username.
+
+Examples are a link (`mailto:bob@example.com`), Markdown (`**bob**`), a section's title (`[sre]`),
+punctuation (`bob.`), and a column after an address (`bob@example.com|sre`).
+"""
 _REALM_PREFIX: Final = re.compile(r"[^\W\d][\w.-]*[:\\|#].")
 """The beginning of a username such as oidc:Frank, CORP\\Frank or auth0|5f7c."""
 
@@ -96,9 +101,11 @@ def _read_lines(file: str) -> list[str]:
 def _extract_cell(line: str) -> str:
     """Strips a list marker, a trailing comment, empty cells, table borders and quotes.
 
+    Each of these gives `bob`: `- bob`, `1. bob`, `bob # on call`, `bob,,`, `| bob |` and `"bob"`.
     A `#` inside a word stays, as in the username https://issuer#frank.
     """
     cell = re.sub(r"^([-*•]|\d+[.)])\s|\s(#|//).*", "", line).strip(",;| \t")
+    # The escapes are the typographic quotation marks of English and German.
     quoted = re.fullmatch("[\"'`\u2018\u201c\u201e](.*)[\"'`\u2019\u201c\u201d]", cell)
     if quoted:
         return quoted[1].strip()
@@ -118,6 +125,7 @@ def _find_heading(lines: Sequence[str]) -> Sequence[str]:
 
 
 def _has_invalid_characters(line: str) -> bool:
+    # The zero-width non-joiner and joiner are not printable, but Persian and Indic names need them.
     without_joiners = line.replace("\u200c", "").replace("\u200d", "")
     return bool(_INVALID_CHARS.search(line)) or not without_joiners.isprintable()
 

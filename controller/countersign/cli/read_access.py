@@ -61,5 +61,6 @@ def _find_own_namespace(objects: RbacObjects) -> str:
 
 def _allows_writes(grant: Grant) -> bool:
     # Through its groups, every user may create some cluster-scoped objects, such as access reviews.
+    # So `create` does not count if a ClusterRoleBinding grants it to a group.
     is_for_everybody = bool(grant.binding.groups) and not grant.namespace
     return allows_changes(grant) or ("create" in grant.rule.verbs and not is_for_everybody)

@@ -57,7 +57,11 @@ class RemovalPlan(NamedTuple):
 def plan_reviewer_removal(
     name: str, reviewer: JsonObject, rbac: RbacObjects, snapshot: Snapshot, now: datetime
 ) -> RemovalPlan:
-    """`reviewer` is empty if the person has none, as a sponsor need not. `name` is as typed."""
+    """Plans to remove the person from the bindings that `add` created, and then their Reviewer.
+
+    `name` is what the user typed. `reviewer` is empty if the person has no Reviewer, which is
+    normal for a sponsor.
+    """
     name = get_name(reviewer) or name
     own = _select_added(rbac.bindings, [build_reviewer_binding(name, [])])
     usernames = set(map(casefold_username, read_reviewer(reviewer).usernames or [name]))
@@ -86,9 +90,10 @@ def plan_reviewer_removal(
 def plan_agent_removal(
     name: str, identity: JsonObject, account: JsonObject, rbac: RbacObjects
 ) -> RemovalPlan:
-    """`account` is the ServiceAccount of this name in the namespace `agents`. Either may be empty.
+    """Plans to remove the agent's ServiceAccount, bindings and roles, and then its AgentIdentity.
 
-    Raises CountersignError if the agent would keep permissions.
+    `account` is the ServiceAccount of this name in the namespace `agents`. It and `identity` are
+    empty if they do not exist. Raises CountersignError if the agent would keep permissions.
     """
     generated = Subject(SubjectKind.SERVICE_ACCOUNT, name, AGENTS_NAMESPACE)
     manifests = _build_possible_manifests(name, rbac)
@@ -117,7 +122,10 @@ def plan_agent_removal(
 
 
 def _build_possible_manifests(agent: str, rbac: RbacObjects) -> Sequence[JsonObject]:
-    """What `add agent` creates, with -n, --read or neither. One of its namespaces may be gone by now."""
+    """Returns all manifests that `add agent` may have created, with -n, --read or neither.
+
+    The agent's namespaces are taken from RBAC objects, because one may have been deleted since.
+    """
     namespaces = {get_namespace(each) for each in rbac.bindings} - {""}
     for role in rbac.roles:
         for rule in parse_role(role)[1]:
@@ -153,6 +161,7 @@ def _find_run_bindings(agent: str, rbac: RbacObjects) -> list[JsonObject]:
 
 
 def _select_added(live: Iterable[JsonObject], manifests: Iterable[JsonObject]) -> list[JsonObject]:
+    """The live objects that count as created by `add`, as this module's docstring defines it."""
     by_key = {_get_key(each): each for each in manifests}
     return [
         each
@@ -173,7 +182,10 @@ def _select_users(binding: JsonObject, usernames: set[str]) -> list[JsonObject]:
 
 
 def _unbind(binding: JsonObject, subjects: Sequence[JsonObject]) -> list[Step]:
-    """No step if none of the subjects is bound. A binding goes with its last subject."""
+    """Returns the step that removes the subjects from the binding, if it has any of them.
+
+    If no subject would remain, the step deletes the binding.
+    """
     step = Step(binding, [each for each in get_list(binding, "subjects") if each in subjects])
     if not step.subjects:
         return []
@@ -237,7 +249,10 @@ def _describe_lost_quorums(
 def _describe_remaining_registrations(
     name: str, usernames: set[str], snapshot: Snapshot
 ) -> Iterator[str]:
-    """A change of sponsors can require approval, for which removing a key must never wait."""
+    """Yields a warning for each agent or other Reviewer that still names the person.
+
+    The plan changes no sponsors: that can require approval, and removing a key must never wait.
+    """
     for agent, identity in snapshot.identities.items():
         if resolve_people(identity.sponsors, snapshot) & usernames:
             yield f"{name} stays listed as a sponsor of {agent}. Remove that agent, or change its sponsors: kubectl edit agentidentities.{GROUP} {agent}"

@@ -39,8 +39,8 @@ def find_change_requests(
 ) -> Iterator[JsonObject | CountersignError]:
     """Yields the change request, or an error, for each name.
 
-    A part of a name is enough if it matches only one request. Open requests take precedence, in
-    their latest round.
+    A part of a name is enough if it matches only one request. Open requests take precedence. If a
+    newer request for the same change (a later round) has replaced one, the newer one is yielded.
 
     Raises KubectlError.
     """
@@ -107,6 +107,7 @@ def process_each_request(
 def _match_requests_by_name(
     partial_name: str, requests: Sequence[JsonObject]
 ) -> Sequence[JsonObject]:
+    """The requests with this exact name, else those that end in it, else those that contain it."""
     partial_name = partial_name.rpartition("/")[
         2
     ]  # Strip the prefix that `kubectl get -o name` prints

@@ -87,7 +87,7 @@ class Terminal:
         return self._progress.keep_updating()
 
     def set_progress(self, text: str) -> None:
-        """Says what the command is doing now, or with "" that it says so itself."""
+        """Sets the text that says what the command is doing now. "" hides the progress line."""
         self._progress.text = sanitize_for_display(text)
 
     @property

@@ -13,11 +13,11 @@ RETRY_SECONDS: Final = 90
 # A webhook that cannot decide just now, as ours under load, denies with one of these reasons too.
 _BUSY: Final = ("TooManyRequests", "ServiceUnavailable")
 _FAILING: Final = ("InternalError", "Timeout", "ServerTimeout")
-# A denial is final, whichever errors it quotes. A Service's taken health check port is reported as
-# an internal error.
+# Errors that a retry cannot fix: a denial, whichever errors it quotes, and a Service's health check
+# port that is already in use. The API server reports the second as an internal error.
 _FINAL: Final = re.compile(r"denied (the )?request|is already allocated")
-# The API server has no reason for these. A new ResourceQuota denies creations until its controller
-# has counted the objects.
+# Transient errors that have no Status reason of their own, so that only their text shows them.
+# A new ResourceQuota denies creations until its controller has counted the objects.
 _PASSING: Final = re.compile(
     r'failed calling webhook "[^"]*"|status unknown for quota'
     r"|etcdserver: (leader changed|no leader|request timed out|too many requests)"

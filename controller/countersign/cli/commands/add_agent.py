@@ -206,9 +206,10 @@ def _check_user_flags(parser: argparse.ArgumentParser, options: argparse.Namespa
 
 
 def _check_kind_of_existing_agent(cluster: KubectlClient, options: argparse.Namespace) -> None:
-    """Raises CountersignError if a user would join an agent of another kind, or the reverse.
+    """Raises CountersignError if an existing agent would get a User and another kind of subject.
 
-    Their permissions would be mistaken for each other's, and `remove agent` could remove neither.
+    An example is --user for an agent that has a ServiceAccount, or the reverse. The two subjects'
+    permissions would be mistaken for each other's, and `remove agent` could remove neither.
     """
     identity, _ = build_user_agent_manifests(options.name, [], "")
     existing = read_agent(get_existing_object(cluster, identity))

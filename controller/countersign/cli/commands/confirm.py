@@ -86,7 +86,11 @@ def delete_command(arguments: Sequence[str]) -> int:
 def delete_with_confirmation(
     cluster: KubectlClient, arguments: Sequence[str], terminal: Terminal, clock: Clock
 ) -> int:
-    """`arguments` are passed to `kubectl delete`. Raises CountersignError."""
+    """Runs `kubectl delete ARGUMENTS`. If that needs confirmation, confirms and runs it again.
+
+    It then keeps trying for up to `_TIMEOUT_SECONDS` while Countersign is still retaining the
+    data. Raises CountersignError.
+    """
     confirmed, has_printed_notice, end = False, False, clock.monotonic()
     while True:
         try:

@@ -2,6 +2,9 @@
 
 A dry-run deletion proves the protection (doctor_proof.py). Other findings come from the status that
 the operator writes, and from the other doctor_*.py files.
+
+An agent's condition Held is True if the operator has found no direct bypass, False if it has found
+one, and Unknown if it cannot tell.
 """
 
 from collections.abc import Iterator, Sequence

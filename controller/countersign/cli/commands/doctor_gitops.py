@@ -24,7 +24,10 @@ def warn_of_privileged_gitops_accounts(descriptions: Sequence[str]) -> Iterator[
 def check_agents_access_to_gitops_secrets(
     agents: Sequence[AgentView], service_accounts: Sequence[JsonObject]
 ) -> Iterator[Finding]:
-    """The Secrets beside a GitOps tool hold its credentials, and say where it deploys."""
+    """Warns of agents that may access the Secrets in a GitOps tool's namespace.
+
+    Those Secrets hold the tool's credentials, and say where it deploys.
+    """
     homes = {
         (get_namespace(each), tool)
         for each in service_accounts

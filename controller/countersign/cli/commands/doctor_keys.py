@@ -12,7 +12,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.times import format_time
 
 _WARNING_PERIOD: Final = timedelta(days=14)
-"""The alert CountersignReviewerKeysExpire has the same."""
+"""The alert CountersignReviewerKeysExpire uses the same period."""
 
 
 def check_expiring_keys(snapshot: Snapshot, now: datetime) -> Iterator[Finding]:

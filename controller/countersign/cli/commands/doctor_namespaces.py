@@ -17,8 +17,8 @@ def check_agents_watch_their_namespaces(
 ) -> Iterator[Finding]:
     """Warns of agents that may not watch a namespace in which `add agent -n` has bound them.
 
-    Such an agent has its RoleBinding `agent-NAME`, but no ClusterRole to watch that namespace, as
-    registered before `add agent` created that ClusterRole.
+    Such an agent has its RoleBinding `agent-NAME`, but no ClusterRole to watch that namespace. It
+    was registered with an earlier release, whose `add agent` did not create that ClusterRole.
     """
     if objects is None:
         return

@@ -80,7 +80,11 @@ def _check_sponsors_usernames(
 
 
 def _check_quorums(snapshot: Snapshot, rbac: Rbac, now: datetime) -> Iterator[Finding]:
-    """A new installation has too few reviewers at first, so that is only a warning."""
+    """Reports the agents whose requests too few reviewers can approve.
+
+    A new installation has too few at first, so this is a warning. It is a failure once registering
+    another reviewer requires approval.
+    """
     unreachable = tuple(map(str, find_unreachable_quorums(snapshot, rbac, now)))
     if not unreachable:
         return

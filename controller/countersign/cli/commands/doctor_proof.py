@@ -70,7 +70,7 @@ def _send_until_conclusive(
         if attempt.outcome is not AttemptOutcome.INTERCEPTED:
             return deletion, attempt
         attempts.append(attempt)
-    # An allowed deletion of these proves nothing, because not every such object is protected.
+    # An allowed deletion of a Service or PVC proves nothing, because not every one is protected.
     inconclusive = (AttemptOutcome.INTERCEPTED, AttemptOutcome.LET_THROUGH, AttemptOutcome.OTHER)
     for deletion in others:
         attempt = deletion.send_dry_run(cluster)
@@ -142,6 +142,7 @@ def _suggest_helm_test(own_namespace: str) -> str:
 
 
 def has_webhook_configuration(cluster: KubectlClient) -> bool:
+    """Returns False only after a NotFound. After any other error, it assumes that there is one."""
     try:
         cluster.run_json("get", "validatingwebhookconfigurations", "countersign")
     except KubectlError as error:

@@ -182,7 +182,10 @@ def print_pending_requests(
 def _suggest_batch_approval_commands(
     requests: Sequence[RequestView], now: datetime
 ) -> list[list[RequestView]]:
-    """A command to copy invites approval, so it only names requests that are alike and harmless."""
+    """Returns the groups of requests for which `list` suggests one `approve` command.
+
+    A command to copy invites approval, so a group has only low-risk requests with the same reason.
+    """
     by_reason: dict[str, list[RequestView]] = {}
     for request in requests:
         if is_low_risk(request, now):

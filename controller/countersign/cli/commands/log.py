@@ -1,6 +1,10 @@
 """`countersign log show|verify` read a decision log, and find changed or missing records in it.
 
 The log comes from a file, from standard input (-), or from the cluster (--stored).
+
+Each start of a replica is a new process, and each process writes its own hash chain. So the number
+of chains is the number of processes. A witness is a position in a chain that is stored outside the
+log (decision_log/witnesses.py).
 """
 
 import argparse
@@ -76,6 +80,7 @@ def show_command(arguments: Sequence[str]) -> int:
         if options.stored or (options.file is None and sys.stdin.isatty()):
             _show_stored_log(build_kubectl(options), printer)
         else:
+            # If the records go to the terminal, a progress line would get mixed up with them.
             read_log(options.file or "-", printer.print_records, quiet=sys.stdout.isatty())
     except NoRecordError as error:
         return _report_unusable_log(error, options)
@@ -99,6 +104,7 @@ class _RecordPrinter:
         self._render = render_canonical_json if options.output else format_record
         self.has_printed = False
         self.has_printed_attempt = False
+        """Whether it has printed an attempted write: one on which the webhook made no decision."""
 
     def print_records(self, log_lines: Iterable[str]) -> None:
         terminal = Terminal()
@@ -170,9 +176,8 @@ def _show_stored_log(cluster: KubectlClient, printer: _RecordPrinter) -> None:
 
 
 def warn_of_unreadable_lines(line_count: int) -> None:
-    print_and_return_status(
-        0,
-        f"Skipped {_pluralize(line_count, 'line')} that cannot be read. For details, run: {get_program_name()} log verify",
+    Terminal(sys.stderr).print_line(
+        f"Skipped {_pluralize(line_count, 'line')} that cannot be read. For details, run: {get_program_name()} log verify"
     )
 
 
@@ -255,6 +260,7 @@ def _verify_stored_log(cluster: KubectlClient, witnesses: Sequence[Witness]) -> 
             f"Verification failed, because stored records were changed or deleted: {_pluralize(len(result.faults), 'error')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
     terminal = Terminal()
+    # `log.all` is the share of the stored log that gets every record (`Share.ALL`).
     terminal.print_line(
         f"{_pluralize(result.records, 'stored record')} of {_pluralize(len(log.all.processes), 'process')} verified: no record was changed or deleted."
     )
@@ -362,7 +368,7 @@ def _show_progress(log_entries: Iterator[str], stream: BinaryIO) -> Iterator[str
 
 
 def _print_log_verification_result(
-    result: LogVerification, external_checkpoints: Sequence[Witness], *, is_complete_log: bool
+    result: LogVerification, witnesses: Sequence[Witness], *, is_complete_log: bool
 ) -> int:
     if result.faults:
         _print_errors([fault for _, fault in sorted(result.faults.items())])
@@ -372,13 +378,13 @@ def _print_log_verification_result(
         )
     if contradicted := list(
         find_checkpoints_contradicting_log(
-            external_checkpoints, result.chains, is_complete_log=is_complete_log
+            witnesses, result.chains, is_complete_log=is_complete_log
         )
     ):
         _print_errors(contradicted)
         return print_and_return_status(
             1,
-            f"Verification failed: {len(contradicted)} of {len(external_checkpoints)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
+            f"Verification failed: {len(contradicted)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
         )
     terminal = Terminal()
     rotated = any(chain.first_seq for chain in result.chains.values())
@@ -401,16 +407,14 @@ def _print_log_verification_result(
         terminal.print_line(
             f"These fields were added by a log collector, so they cannot be verified: {', '.join(sorted(result.added))}."
         )
-    if external_checkpoints:
+    if witnesses:
         here = sum(
-            _chain_contains_checkpoint(result.chains.get(witness.chain), witness)
-            for witness in external_checkpoints
+            _chain_contains_witness(result.chains.get(witness.chain), witness)
+            for witness in witnesses
         )
-        older = (
-            "" if here == len(external_checkpoints) else " (the others refer to rotated records)"
-        )
+        older = "" if here == len(witnesses) else " (the others refer to rotated records)"
         terminal.print_line(
-            f"{here} of {len(external_checkpoints)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
+            f"{here} of {len(witnesses)} witnesses (from --against) refer to a record of this log{older}, so none of those records was truncated."
         )
     else:
         terminal.print_line(
@@ -419,8 +423,8 @@ def _print_log_verification_result(
     return 0
 
 
-def _chain_contains_checkpoint(chain: HashChain | None, external_checkpoint: Witness) -> bool:
-    return chain is not None and chain.get_hash(external_checkpoint.seq) == external_checkpoint.hash
+def _chain_contains_witness(chain: HashChain | None, witness: Witness) -> bool:
+    return chain is not None and chain.get_hash(witness.seq) == witness.hash
 
 
 def _pluralize(number: int, word: str) -> str:
@@ -432,9 +436,9 @@ def _pluralize(number: int, word: str) -> str:
 
 def _print_errors(messages: Sequence[str]) -> None:
     for sentence in messages[:_MAX_ERRORS_SHOWN]:
-        print_and_return_status(1, sentence)
+        Terminal(sys.stderr).print_line(sentence)
     if len(messages) > _MAX_ERRORS_SHOWN:
-        print_and_return_status(1, f"{len(messages) - _MAX_ERRORS_SHOWN} more are not shown.")
+        Terminal(sys.stderr).print_line(f"{len(messages) - _MAX_ERRORS_SHOWN} more are not shown.")
 
 
 def print_and_return_status(status: int, message: str) -> int:

@@ -1,4 +1,8 @@
-"""`countersign log show|verify --stored`: fetches the stored log, and says how complete it is."""
+"""`countersign log show|verify --stored`: fetches the stored log, and says how complete it is.
+
+The stored log has two parts, called shares. `log.all` gets every record. `log.reserved` gets a
+second copy of the few records that a flood of others must not push out, such as approvals.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -40,7 +44,10 @@ def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
 
 
 def _list_segments(cluster: KubectlClient) -> Iterator[JsonObject]:
-    """All pages of a list show the same moment, so a chain that grows meanwhile stays whole."""
+    """Yields the objects in which the log is stored, reading their list page by page.
+
+    All pages show the same moment, so records that are written meanwhile leave no gap in a chain.
+    """
     following = ""
     while True:
         query = urlencode({"limit": _PAGE_SIZE, "continue": following})

@@ -41,7 +41,11 @@ _DEFAULT_OWN_WORK: Final = "24h"
 _MAX_NAMES_LISTED: Final = 20
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _RESERVED_NAMES: Final = re.compile(f"(namespace-)*{DEFAULT_ENVIRONMENT}")
-"""Namespace names that their environment cannot take, because another environment has that name."""
+"""Namespace names that their environment cannot take, because another environment has that name.
+
+The namespace `default` gets the environment `namespace-default`. So a namespace of that name gets
+`namespace-namespace-default`, and so on.
+"""
 
 _EXAMPLES: Final = """\
   {program} protect payments --required 2 --team sre
@@ -177,7 +181,10 @@ def protect_command(arguments: Sequence[str]) -> int:
 
 
 def _print_notes_on_pipelines(options: argparse.Namespace) -> None:
-    """They come before the question, because a later exemption requires approval."""
+    """Prints notes on exempting pipelines.
+
+    The user must see them before confirming, because adding an exemption later requires approval.
+    """
     notes = []
     if options.people_confirm or options.protect_from not in (None, ProtectFrom.AGENTS):
         notes.append(

@@ -58,6 +58,8 @@ def _select_requiring_approval(
     environments: Sequence[ProtectedEnvironment], username: str
 ) -> Sequence[ProtectedEnvironment]:
     enforcing = tuple(other for other in environments if other.mode is Mode.ENFORCE)
+    # The directory needs no AgentIdentities or Reviewers. `protect` refuses to exempt an agent, so
+    # it only has to tell a person from a machine, which the username shows.
     who = ActorDirectory((), ()).identify_username(username)
     return select_applicable_environments(enforcing, who, UserInfo(username)).environments
 
@@ -98,6 +100,7 @@ def _describe_recording(own: ProtectedEnvironment, others: Sequence[ProtectedEnv
 
 
 def _describe_retention(own: ProtectedEnvironment, others: Sequence[ProtectedEnvironment]) -> str:
+    # "In advance" means `retainVolumes: Always`: a volume is retained while its PVC still exists.
     if own.retains_in_advance:
         return "Disks are retained for undo, whoever deletes their PVCs."
     for other in others:

@@ -78,7 +78,10 @@ def reviewer_command(arguments: Sequence[str]) -> int:
 def _describe_sponsor_patches(
     reviewer: JsonObject, identities: Sequence[JsonObject]
 ) -> Iterator[str]:
-    """They are only printed, since a change of sponsors can require approval."""
+    """Yields commands that add the reviewer's usernames to the agents that they sponsor.
+
+    `remove` prints the commands and does not run them: a change of sponsors can require approval.
+    """
     person = read_reviewer(reviewer)
     if commands := list(build_sponsor_patches(map(read_agent, identities), [person])):
         yield f"If {person.name} becomes a reviewer again under another name, they could approve the agents that they sponsor. To prevent that, store their usernames:"
@@ -130,7 +133,10 @@ def _require_rbac(cluster: KubectlClient) -> "RbacObjects":
 
 
 def _run_plan(cluster: KubectlClient, plan: "RemovalPlan", options: argparse.Namespace) -> int:
-    """Stops at the first failure, so that protection never goes before the credentials."""
+    """Shows the plan, asks for confirmation, and runs its steps.
+
+    It stops at the first failure, so that no agent is unregistered while its credentials work.
+    """
     terminal = Terminal()
     for step in plan.steps:
         terminal.print_line(_describe_step(step))

@@ -90,6 +90,7 @@ class ReportRow:
     requester: str
     environments: str
     requested: int
+    """The column DENIED: all changes except those that Audit mode allowed, which `audit` counts."""
     audit: int
     approved: int
     rejected: int

@@ -163,7 +163,10 @@ def run_agent(
     variables_to_keep: Sequence[str] = (),
     overrides_kubeconfig: Callable[[str], bool] = lambda _: False,
 ) -> int:
-    """Raises CountersignError only before the child process starts, never after."""
+    """Runs the command with the agent's credentials, and returns its exit status.
+
+    Raises CountersignError only before the child process starts, never after.
+    """
     path = child_process.resolve_program_path(command[0])
     left_out = [
         name
@@ -286,7 +289,7 @@ def _warn_of_credentials_agent_can_reach(
 def _is_user_sponsor(cluster: KubectlClient, identity: JsonObject) -> bool:
     """Whether the current user is a sponsor of this agent, under any of their usernames.
 
-    Returns True if they lack the permission to check.
+    Also returns True if the agent lists no sponsors, or if the user lacks the permission to check.
     """
     sponsors = set(map(casefold_username, read_agent(identity).sponsors))
     try:

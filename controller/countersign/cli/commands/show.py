@@ -119,7 +119,10 @@ def add_number_to_table_row(position: int, row: BatchRow) -> Fact:
 
 
 def _describe_affected_resources(request: RequestView) -> Fact:
-    """The only row of a single object would repeat the key facts."""
+    """Lists what the change deletes.
+
+    The list is empty for a single object other than a namespace, which the key facts already show.
+    """
     rows = list_deleted_resources_for_table(request)
     lines = [
         f"{row.kind}: {row.names} ({row.amount})"

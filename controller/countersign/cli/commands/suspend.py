@@ -167,6 +167,7 @@ def _patch_identity_statuses(
             return error
         return None
 
+    # Distribute the names evenly over the kubectl processes.
     parts = [
         names[start::_MAX_KUBECTL_PROCESSES]
         for start in range(min(len(names), _MAX_KUBECTL_PROCESSES))

@@ -109,6 +109,7 @@ class AgentPermissions:
             for name, each in identities.items()
             if jail and can_flow_schema_throttle_agent(each)
         )
+        # In order: ClusterRoles, Roles, ClusterRoleBindings and RoleBindings.
         found = [get_list(each, "items") for each in lists]
         rbac = Rbac(
             dict(map(parse_role, (*found[0], *found[1]))),

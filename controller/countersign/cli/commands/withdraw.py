@@ -49,7 +49,7 @@ def withdraw_command(arguments: Sequence[str]) -> int:
 
 
 def _find_request(cluster: KubectlClient, name: str) -> RequestView:
-    """A whole name means exactly that request, even if it has a later round.
+    """Finds a request by name. A whole name means that request, even if a newer one replaced it.
 
     Raises CountersignError.
     """
@@ -74,7 +74,7 @@ def _withdraw_request(cluster: KubectlClient, request: RequestView, username: st
         raise CountersignError(
             f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
         )
-    if withdrawn_by == agent != username:
+    if withdrawn_by == agent != username:  # The agent has withdrawn it, and now somebody else does.
         return _record_withdrawal_by_sponsor(cluster, name, username)
     if withdrawn_by:
         return f"{name} was already withdrawn by {withdrawn_by}. Nothing was changed."
@@ -85,8 +85,9 @@ def _withdraw_request(cluster: KubectlClient, request: RequestView, username: st
 
 
 def _record_withdrawal_by_sponsor(cluster: KubectlClient, request_name: str, username: str) -> str:
-    """Follow-up denials continue after the agent's own withdrawal, but not after a sponsor's.
+    """Records the sponsor's withdrawal of a request that the agent has already withdrawn.
 
+    Follow-up denials continue after the agent's own withdrawal, but not after a sponsor's.
     The request is withdrawn either way, so a failure is reported but is not an error.
     """
     try:
