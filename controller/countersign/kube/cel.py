@@ -62,6 +62,7 @@ def build_cel_lookup_table(values_by_key: Mapping[str, Iterable[str]]) -> str:
 
 def build_cel_table_lookup(table: str, key: str, default: str = "[]") -> str:
     """A CEL expression for the list of a key's values in a table from `build_cel_lookup_table`."""
+    # The table is "\nKEY\tVALUE\tVALUE\nKEY…". Take the rest of the key's line, and split at tabs.
     begins = f'"\\n" + {key} + "\\t"'
     return f'({table}.contains({begins}) ? {table}.split({begins}, 2)[1].split("\\n", 2)[0].split("\\t") : {default})'
 

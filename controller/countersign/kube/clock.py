@@ -1,4 +1,4 @@
-"""The clocks. No other module reads the system time."""
+"""The two implementations of `Clock`: this machine's time, and the API server's."""
 
 import time
 from collections.abc import Callable

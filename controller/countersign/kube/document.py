@@ -18,6 +18,7 @@ JsonObject: TypeAlias = Mapping[str, Any]
 
 _EMPTY: Final[JsonObject] = {}
 _MAX_API_DEPTH: Final = 200
+# Matches a whole JSON string or one bracket, so that brackets inside strings are not counted.
 _STRING_OR_BRACKET: Final = r'"(?>[^"\\]++|\\.)*+"|[{}\[\]]'
 
 

@@ -96,6 +96,7 @@ class CelTerm:
 
         That condition can use the value several times without repeating its CEL text.
         """
+        # `[VALUE].exists(name, CONDITION)` evaluates the condition once, with `name` set to VALUE.
         return CelTerm(f"[{self.cel}]", lambda scope: [self.evaluate(scope)]).exists(
             name, build_expression
         )

@@ -43,7 +43,10 @@ def parse_optional_time(text: str) -> datetime | None:
 
 
 def render_time(time: datetime) -> str:
-    """Write a time in RFC 3339, in whole seconds. Raises ValueError if it has no time zone."""
+    """Write a time for programs, in RFC 3339 and whole seconds: `2026-11-22T21:00:00Z`.
+
+    Raises ValueError if it has no time zone.
+    """
     if time.tzinfo is None:
         raise ValueError("the time has no time zone; use UTC")
     return time.astimezone(UTC).replace(microsecond=0, tzinfo=None).isoformat() + "Z"
@@ -55,7 +58,7 @@ def render_time_microseconds(moment: datetime) -> str:
 
 
 def format_time(time: datetime) -> str:
-    """Write a time for people. It has seconds, so that no deadline needs rounding."""
+    """Write a time for people: `2026-11-22 21:00:00 UTC`. With seconds, no deadline is rounded."""
     return render_time(time).replace("T", " ").replace("Z", " UTC")
 
 
