@@ -1,7 +1,10 @@
 """The annotation on a volume that is retained in advance, by `retainVolumes: Always`.
 
-It uses the key of the annotation in api/retained_volumes.py, so a volume has only one saved reclaim
-policy, and the admission policy of every version keeps agents from writing it.
+"In advance" means that the operator sets the volume's reclaim policy to Retain while its PVC still
+exists, without waiting for an approved deletion.
+
+This annotation has the same key as the one in api/retained_volumes.py. So a volume has only one
+saved reclaim policy, and the admission policy of every version keeps agents from writing it.
 
 It must never have the member `until`. After a rollback, an operator that does not know the member
 `always` would restore the reclaim policy at that time. Without `until`, it takes the annotation for

@@ -49,6 +49,7 @@ class CloudAccount:
     use_within: timedelta = USE_WITHIN
     """How long after an approval the requester can get new tokens."""
     unsigned: bool = False
+    """Whether the account may be used without approval."""
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"

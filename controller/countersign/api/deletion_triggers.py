@@ -7,9 +7,13 @@ the Helm value `deletionTriggers`. decision/deletion_triggers.py compares an upd
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 ANY: Final = "*"
-"""In `deletes` or `spares`: every value that the other list does not name."""
+"""In `deletes` or `spares`: every value that neither list names explicitly.
+
+In both lists at once, it means that setting the key and removing it can both cause a deletion.
+"""
 
 Member: TypeAlias = Literal["labels", "annotations"]
+"""The field of an object's `metadata` that holds a key."""
 MEMBERS: Final[tuple[Member, ...]] = ("labels", "annotations")
 
 
@@ -21,7 +25,11 @@ class DeletionTrigger(NamedTuple):
     deletes: tuple[str, ...] = ()
     """The values with which the tool may delete the object."""
     spares: tuple[str, ...] = ()
-    """The values with which it keeps the object, from the weakest to the strongest."""
+    """The values with which the tool spares the object. A later one protects it better.
+
+    For example, `Prune=confirm` comes before `Prune=false`. Removing such a value, or changing it
+    to an earlier one, counts as a deletion.
+    """
     consequence: str = "may then delete it"
     """What reviewers read, after the tool's name."""
     option: str = ""
@@ -93,7 +101,8 @@ def _define_deadline(
 ARGO_CD_TRACKING_ID: Final = "argocd.argoproj.io/tracking-id"
 DELETION_TRIGGERS: Final = (
     _define_tracking("annotations", ARGO_CD_TRACKING_ID),
-    # Most Helm charts set the first label too, to the name of their release.
+    # Most Helm charts also set `app.kubernetes.io/instance`, to the name of their release. So this
+    # label counts only if its value names an Application.
     _define_tracking("labels", "app.kubernetes.io/instance", names_application=True),
     _define_tracking("labels", "argocd.argoproj.io/instance"),
     _define_sync_option("Prune", ("confirm", "false"), _PRUNES),
@@ -123,7 +132,8 @@ DELETION_TRIGGERS: Final = (
     _define_deadline(
         "k8s-ttl-controller", "annotations", "k8s-ttl-controller.twin.sh/ttl", _TTL_CONTROLLER
     ),
-    # The time to live counts from this time, or else from the object's creation.
+    # The time to live counts from this time, or else from the object's creation. So adding the
+    # annotation, removing it, or setting an earlier time can each make the deletion come sooner.
     DeletionTrigger(
         "k8s-ttl-controller",
         "annotations",
@@ -150,8 +160,9 @@ _DEADLINES: Final = {each.key: each for each in DELETION_TRIGGERS if each.is_dea
 
 
 def sets_time_to_live(key: str, value: str) -> bool:
-    """Whether this label or annotation tells a cleaner when to delete the object.
+    """Whether this label or annotation affects when a tool such as kube-janitor deletes the object.
 
-    False for a value that protects it, such as `janitor/ttl: forever`.
+    False for a value that `spares` names explicitly, such as `janitor/ttl: forever`. `ANY` is not a
+    wildcard here, so the result is true for every time in `refreshed-at`.
     """
     return key in _DEADLINES and value not in _DEADLINES[key].spares

@@ -49,7 +49,7 @@ Their objects are short-lived, or no webhook sees them, or agents may not write 
 
 def get_history_namespace(own_namespace: str) -> str:
     """The namespace that stores the history. The chart derives the name in the same way."""
-    return f"{own_namespace[:55]}-history"
+    return f"{own_namespace[:55]}-history"  # A namespace's name has at most 63 characters.
 
 
 def build_history_name_for_creation(uid: str, username: str) -> str:

@@ -44,6 +44,11 @@ A copy of both annotations on another object therefore has no effect.
 """
 
 ANNOTATION_ENVIRONMENTS: Final = f"{GROUP}/environments"
+"""Names of environments, separated by commas.
+
+On a namespace, they are those that it could leave by a change of its labels. On a ConfigMap with
+data for `undo`, they are those of that data.
+"""
 ANNOTATION_LOG: Final = f"{GROUP}/log"
 """On a ChangeRequest: the position of the webhook's decision log."""
 
@@ -54,6 +59,7 @@ ANNOTATION_DEPENDENTS: Final = f"{GROUP}/dependents"
 ANNOTATION_REPLICAS: Final = f"{GROUP}/replicas"
 ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
+# For reviewers: what else the agent has tried, and got a follow-up denial for
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
 ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
 """Annotations on a ChangeRequest (docs/reference/decision-rules.md, Who may write what).

@@ -40,7 +40,10 @@ class ProtectedKind:
     """
     namespaced: bool = False
     fixed_losses: Losses | None = UNCOUNTABLE_LOSSES
-    """The losses of every deletion of this kind. None if they must be counted for each object."""
+    """The `Losses` of a deletion, if they are the same for every object of this kind.
+
+    For example, deleting a PVC loses one volume. None if they must be counted for each object.
+    """
     namespace_field_path: tuple[str, ...] = ()
     """For a cluster-scoped kind, the path of the field that names the object's namespace.
 

@@ -7,7 +7,7 @@ _DECIMAL: Final = ("n", "u", "m", "", "k", "M", "G", "T", "P", "E")
 _BINARY: Final = ("Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 _UNITS: Final = {unit: 1000.0**power for power, unit in enumerate(_DECIMAL, start=-3)}
 _UNITS.update({unit: 1024.0**power for power, unit in enumerate(_BINARY, start=1)})
-# The limits on the digits keep the result finite.
+# A number and a unit, as in `10Gi`, `1.5G` or `5e3`. The limits on digits keep the result finite.
 _QUANTITY: Final = r"(\+?(?:\d{1,40}\.?|\d{0,40}\.\d+)(?:[eE][+-]?\d{1,2})?)([A-Za-z]*)"
 
 

@@ -97,7 +97,8 @@ class Volume:
     def original_policy(self) -> str:
         """The reclaim policy that the volume would have without Countersign.
 
-        Whoever gave the volume to a PVC with another name found it on Retain, and may rely on that.
+        That is normally the policy that the annotation has saved. But it is Retain if somebody has
+        given the volume to a PVC with another name: they found it on Retain, and may rely on that.
         """
         if self.saved is None or self.policy != RETAIN:
             return self.policy

@@ -37,7 +37,7 @@ class Retention(NamedTuple):
     covers_all_objects: bool = False
     """Whether `objects` or `lost` accounts for everything that is deleted with the target.
 
-    An operator without a history copied only workloads, and was silent about the others.
+    An operator without a history copied only workloads, and named other objects in neither field.
     """
     restored_at: str = ""
     released_at: str = ""

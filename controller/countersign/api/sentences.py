@@ -36,6 +36,8 @@ TURNS_ON_PRUNING: Final = "This turns on automated sync with pruning. Argo CD wo
 
 _AWAITS_CONFIRMATION: Final = re.compile(rf"{AWAITS_CONFIRMATION}: (\S+)\. ")
 _PENDING: Final = re.compile(rf"(?:{AWAITS_APPROVAL}|{AWAITS_CONFIRMATION}): (\S+)\. ")
+# The API server's error around the message of `render_suspension_dry_run_denial`. The groups are
+# the AgentIdentity's name and the suspension's ID.
 _PROOF: Final = re.compile(
     rf"\"([^\"]+)\" is forbidden: ValidatingAdmissionPolicy '{SUSPENSION_POLICY}' .*?: The suspension (\S+) is in force"
 )
@@ -88,6 +90,7 @@ def parse_cause_from_status_message(message: str, *, is_pending: bool) -> Cause 
 # --- Texts in a ChangeRequest's status.kept: what can be restored after the deletion ---
 
 _LOST: Final = "Lost for good: "
+# Such as "Kept for 7d after the deletion: 2 volumes, 100 GiB." or "Kept until 2030-01-31: …."
 _RETAINED: Final = re.compile(
     r"Kept (?:for (?P<span>(?:\d{1,5}[dhms]){1,4}) after the deletion"
     r"|until (?P<day>\d{4}-\d\d-\d\d)): (?P<what>.*)\."
@@ -113,7 +116,7 @@ def render_data_retention_message(retention: Retention) -> str:
 
 
 def parse_data_retention_message(message: str) -> Retention:
-    """A beginning that this version does not know promises nothing."""
+    """Parse `status.kept`. If its first sentence is unknown here, nothing counts as restorable."""
     first, _, rest = message.partition(_LOST)
     lost = tuple(rest.removesuffix(".").split("; ")) if rest else ()
     retention = _parse_retained_data_message(first.strip())._replace(lost=lost)
@@ -151,6 +154,7 @@ _LOSS_WORDS: Final = {
     LossKind.VOLUME: "volume",
     LossKind.LOAD_BALANCER: "load balancer",
 }
+# Such as "claim shop/data, 10Gi" or "volume pv-1 of claim shop/data, 10Gi"
 _LOSS: Final = re.compile(r"(claim|volume|load balancer) (\S+)(?: of claim (\S+))?, (.*)")
 _MORE: Final = re.compile(r"and (\d{1,9}) more (claims|load balancers)")
 
@@ -209,6 +213,7 @@ def _parse_deletion_loss_line(kind: LossKind, name: str, pvc_name: str, rest_of_
 EVERYWHERE: Final = "everywhere"
 OTHER_AUTHORIZER: Final = "another authorizer than RBAC"
 _REMEDY: Final = " Remedy: "
+# Finds "blog, ci, shop" in "in blog, ci, shop and 2 more and for admin"
 _NAMESPACES: Final = re.compile(r"in (.+?)(?: and \d+ more)?(?: and for .*)?")
 
 
@@ -218,7 +223,7 @@ def render_agent_bypass_message(bypass: ReportedBypass) -> str:
 
 
 def parse_agent_bypass_message(message: str) -> ReportedBypass:
-    """A sentence names only the first few namespaces."""
+    """Parse a line of `status.bypasses`. Such a line names only the first few namespaces."""
     description, _, remedy = message.partition(_REMEDY)
     name, _, where = description.partition(": ")[0].partition(" ")
     namespaces = _NAMESPACES.fullmatch(where)

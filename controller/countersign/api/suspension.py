@@ -39,7 +39,8 @@ The change requests that would resume the agent have it too.
 
 MAX_REASON: Final = 256
 
-# Values are JSON, so no value can contain the end of this line.
+# Matches `metadata.annotations."KEY": OLD -> "ID"`, a line of signatures/change_lines.py. OLD is
+# JSON, in which quotes are escaped, so it cannot imitate the end of the line.
 _RESUMING_LINE: Final = re.compile(
     rf'metadata\.annotations\."{re.escape(ANNOTATION_RESUMED)}": .* -> "([^"\\]+)"'
 )

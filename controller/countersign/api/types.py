@@ -68,6 +68,8 @@ class Mode(StrEnum):
 
 
 class Registration(StrEnum):
+    """Once it is closed, registering a Reviewer requires approval (decision/registration.py)."""
+
     OPEN = "Open"
     CLOSED = "Closed"
 
@@ -290,7 +292,7 @@ class ProtectedEnvironment:
 
     @property
     def records_every_deletion(self) -> bool:
-        """The mode does not matter."""
+        """Whether the history also records deletions that need no approval, even in Audit mode."""
         return self.record_deletions is RecordDeletions.ALWAYS and bool(self.keep_deleted)
 
     @property
@@ -456,6 +458,7 @@ class ChangeRequest:
     environments: tuple[str, ...]
     required: int
     round: int
+    """1 for an act's first change request. Asking again after it has ended opens the next round."""
     expires_at: datetime
     statement: str | None = ""
     """The stored statement. The cache sets it to None if the other fields give the same text."""
@@ -481,7 +484,7 @@ class ChangeRequest:
 
     @property
     def is_scale_to_zero(self) -> bool:
-        """No other change of a workload has a change request with the operation UPDATE."""
+        """Among the change requests for workloads, only a scale to zero is an UPDATE."""
         return self.operation == "UPDATE" and self.target.group == "apps"
 
     @property

@@ -60,13 +60,13 @@ class AgentView(NamedTuple):
 
 
 class ReviewerView(NamedTuple):
-    """The keys are the spec's own entries, because `add reviewer` writes them back unchanged."""
-
     name: str
     usernames: tuple[str, ...]
     teams: tuple[str, ...]
     keys: tuple[JsonObject, ...]
+    """The entries of `spec.keys` as raw JSON, so that `add reviewer` can write them back."""
     confirming_keys: tuple[JsonObject, ...]
+    """Likewise `spec.confirmingKeys`, with which this person confirms their own changes."""
 
     @property
     def aliases(self) -> tuple[str, ...]:
@@ -85,6 +85,7 @@ class EnvironmentView(NamedTuple):
     teams: tuple[str, ...]
     conditions: ConditionsView
     privileged_accounts: tuple[str, ...]
+    """Lines that describe the privileged ServiceAccounts. The API calls them `strongerAccounts`."""
     retain_volumes: str
 
 
