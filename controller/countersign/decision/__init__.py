@@ -16,6 +16,10 @@ cluster (`snapshot.py`, `queues.py`) and the time. webhook/evaluate.py gathers t
 The result is a verdict (`verdict.py`), which the webhook turns into an answer (`response.py`).
 `denial.py` writes the denial messages, with hints from `advice.py` and `earlier_signatures.py`.
 
+Three terms recur. An *act* is what reviewers approve: one change of one object by one requester
+(signatures/statement.py). Each change request for the same act is one *round*. A deletion's
+*losses* are what it destroys, such as volumes and load balancers (`Losses` in api/types.py).
+
 Two groups of files stand beside that path:
 
 - `config_validation.py` validates our custom resources when they are written, with `lockout.py`,

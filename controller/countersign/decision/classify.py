@@ -74,7 +74,7 @@ class Deletion:
     def is_triggered(self) -> bool:
         """Whether it is an update that makes another tool delete (decision/deletion_triggers.py).
 
-        Only then is there a digest of something that is written.
+        Only such a deletion has `digests.new`, which covers the new labels and annotations.
         """
         return bool(self.digests.new)
 

@@ -280,10 +280,15 @@ def _find_approval_needed_for_reviewer_change(
     snapshot: Snapshot,
     now: datetime,
 ) -> ConfigApprovalRequirement:
-    """The approval that a change to a Reviewer requires.
+    """The approval that a change to a Reviewer requires. It can require one for three reasons:
 
-    Once registration is closed, only users in `default.spec.except` can register others without
-    approval.
+    1. It widens who can approve (`weaker`). This counts only once registration is closed.
+    2. It lets a key confirm this person's own changes (`confirming`).
+    3. It drops a username that kept a sponsor from approving their agent's requests (`unbarred`).
+
+    For 1 and 2, `find_reviewer_environments` says which environments apply, and only the users in
+    `default.spec.except` are exempt. For 3, every environment applies that requires approval from
+    this requester (`freeing`).
     """
     weaker = weakening.list_changes_widening_who_can_approve(old_reviewer, new_reviewer)
     confirming = weakening.adds_self_confirmation_keys(old_reviewer, new_reviewer)

@@ -68,7 +68,7 @@ def validate_agent_identity(
     by: UserInfo,
     bound: People = _NOBODY,
 ) -> ValidationFindings:
-    """`by` is the user who writes the AgentIdentity."""
+    """`by` writes the AgentIdentity. `bound` are the administrators and reviewers in RBAC."""
     errors = [
         *_validate_subjects(new_identity, snapshot, our_namespace),
         *_reject_identity_matching_its_author(new_identity, by),
@@ -360,6 +360,7 @@ def _matches_system_identities(subject: Subject) -> bool:
             )
             return subject.name.startswith("system:") and not whole_namespace
         case SubjectKind.USER:
+            # The name up to its first wildcard. For example, `sys*` could match `system:admin`.
             prefix = casefold_username(subject.name.partition("*")[0].partition("?")[0])
             if prefix.startswith("system:"):
                 return True
@@ -495,7 +496,11 @@ def _validate_selector(selector: Selector) -> Iterator[str]:
 
 
 def _reject_reopening_unapproved_reviewer_signup(snapshot: Snapshot) -> Iterator[str]:
-    """Registration closes permanently, so deleting and recreating `default` must not reopen it."""
+    """Yields an error if the cluster already has Reviewers or change requests.
+
+    This is for a new `default` with open registration. Registration closes permanently, so deleting
+    and recreating `default` must not reopen it.
+    """
     if snapshot.reviewers or snapshot.requests:
         yield "This would let people register Reviewers without approval again, because registration counts as closed while the ProtectedEnvironment `default` is missing. Create it with spec.registration: Closed."
 

@@ -126,7 +126,7 @@ def _is_undo_data(deletion: Deletion) -> bool:
 
 
 def _find_environments_for_undo_data(deletion: Deletion, snapshot: Snapshot) -> Environments:
-    """The environment `default`, those that the annotation names, and those that list the kind."""
+    """`default`, the environments in `ANNOTATION_ENVIRONMENTS`, and those that list ConfigMaps."""
     named = deletion.annotations.get(ANNOTATION_ENVIRONMENTS, "").split(",")
     found = tuple(
         each

@@ -358,7 +358,7 @@ def get_losses(facts: DecisionFacts) -> Losses | None:
 def may_be_own_work(facts: DecisionFacts) -> bool:
     """Whether an environment may allow the change as own work.
 
-    A live read must confirm that even for an approved change, because the approval of such an
-    environment is not required (webhook/live_decision.py).
+    Such an environment requires no approval (rule 4). So a live read must confirm the own work even
+    if the change is approved for the other environments (webhook/live_decision.py).
     """
     return any(_is_own_work(each, facts) for each in facts.applicable.environments)

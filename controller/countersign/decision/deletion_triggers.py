@@ -28,6 +28,7 @@ _DURATION: Final = re.compile(r"([0-9]{1,6})([smhdw])")
 _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 _MAX_SECONDS: Final = 100 * 365 * _SECONDS["d"]
 """Go's durations overflow at 292 years, and Kyverno then takes the deadline to be in the past."""
+# Such as `2030-01-31`, `2030-01-31T10:00` or `2030-01-31T10:00:00Z`
 _TIME: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(T[0-9:]{5,8}Z?)?")
 _MAX_CONSEQUENCES: Final = 3
 
@@ -77,7 +78,10 @@ def _read_value(row: DeletionTrigger, document: JsonObject | None) -> str | None
 
 
 def _list_values(row: DeletionTrigger, document: JsonObject | None) -> set[str]:
-    """A list can name one option several times, and then the tool may use any of its values."""
+    """The value of the row's key or, if the row has an `option`, all values of that option.
+
+    `Prune=false,Prune=true` names one option twice, and the tool may then use either value.
+    """
     value = _read_value(row, document)
     if value is None:
         return set()
@@ -101,7 +105,7 @@ def _is_triggered(row: DeletionTrigger, old: JsonObject | None, new: JsonObject 
 
 
 def _rank_old_value(row: DeletionTrigger, value: str) -> int:
-    """The most protection that the value may have given."""
+    """The most protection that the value may have given: 0 for none, and more for a better one."""
     spares = [each.lower() for each in row.spares]
     if value.lower() in spares:
         return 1 + spares.index(value.lower())
@@ -135,7 +139,10 @@ def _is_postponed(before: str, after: str) -> bool:
 
 
 def _is_time(text: str) -> bool:
-    """A tool that cannot parse a time may use an earlier one, such as the object's creation."""
+    """Whether the text is a valid date or time in the plain form of `_TIME`.
+
+    A tool that cannot parse a time may use an earlier one, such as the object's creation.
+    """
     try:
         datetime.fromisoformat(text)
     except ValueError:

@@ -212,7 +212,7 @@ def _list_resources_with_zero_quota(quota: JsonObject) -> set[str]:
 
 
 def _is_helm_release_record_or_hook(document: JsonObject) -> bool:
-    """Each Helm upgrade deletes old release records, and the hooks of the previous release."""
+    """Deleting these is ordinary work: each Helm upgrade deletes old release records and hooks."""
     return get_string(
         document, "metadata", "labels", "owner"
     ) == "helm" or "helm.sh/hook" in get_string_map(document, "metadata", "annotations")

@@ -305,7 +305,7 @@ def compile_glob(pattern: str, *, single_character_regex: str = ".") -> re.Patte
 
     `*` matches any characters, `?` what `single_character_regex` matches, and the rest itself.
     The text between two stars is an atomic group, which is searched only once. So a pattern with
-    many stars is not slow.
+    many stars is not slow. For example, `a*b*c` becomes `a(?>.*?b).*c`.
     """
     first, *others = (
         "".join(single_character_regex if char == "?" else re.escape(char) for char in part)
@@ -362,7 +362,8 @@ def _build_agent_key(username: str, matched: list[_Entry]) -> str:
     """The agent's name in the act: normally its username.
 
     If every matched subject is a glob or a group, or has further conditions, the username may
-    change with each session, or people may have it too. The subjects are then used instead.
+    change with each session, or people may have it too. The key is then a JSON list of the matched
+    subjects, such as `["bot/Group:agents"]` for the AgentIdentity `bot`.
     """
     for _, subject in matched:
         if _is_single_user_subject(subject) and not _has_group_or_extra_condition(subject):
@@ -377,7 +378,10 @@ def _format_matched_subject(username: str, identity: AgentIdentity, subject: Sub
 
 
 def _is_single_user_subject(subject: Subject) -> bool:
-    """Whether a match has a lasting username, as every ServiceAccount has, even one under `*`."""
+    """Whether whoever matches the subject has the same username in every session.
+
+    That is so for a User without a glob, and for a ServiceAccount, even if the subject names `*`.
+    """
     return subject.kind is SubjectKind.SERVICE_ACCOUNT or (
         subject.kind is SubjectKind.USER and not is_glob(subject.name)
     )

@@ -16,8 +16,8 @@ def find_reviewer_shortage_time(
 ) -> datetime | None:
     """When the environment next loses a reviewer whom it cannot spare, or None if it never does.
 
-    As for the condition `Satisfiable`, it needs one reviewer more than it requires approvals. If it
-    has too few already, it can spare nobody.
+    An environment that requires N approvals needs N + 1 reviewers with a valid key. Its condition
+    `Satisfiable` uses the same rule. If it has too few already, it can spare nobody.
     """
     expiries = set()
     for reviewer in snapshot.reviewers.values():

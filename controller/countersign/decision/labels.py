@@ -47,7 +47,7 @@ REMOVABLE_KEYS: Final = {
 JOBS: Final = GroupResource("batch", "jobs")
 JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 
-# A label value has at most 63 characters, and ends with a letter or digit.
+# Cuts a name to a valid label value: at most 63 characters, of which the last is a letter or digit.
 _LABEL_VALUE: Final = re.compile(r".{0,62}[A-Za-z0-9]")
 
 
@@ -139,7 +139,8 @@ def _keep_labels(request: Request, context: LabellingContext, creator: str) -> d
             labels[LABEL_PROTECTED] = stored.get(LABEL_PROTECTED, "")
         return labels
     # The creator annotation is trusted only together with one of the labels, so they are restored
-    # together. And an operator may have put a custom resource's labels into selectors.
+    # together. A custom resource that is replaced from a file gets the labels back too, because its
+    # operator may have put them into selectors.
     restores_creator = creator not in ("", _read_creator(request.object).username)
     if restores_creator or (request.group not in BUILT_IN_GROUPS and _is_from_file(request)):
         labels |= {key: labels[key] or stored.get(key, "") for key in (LABEL_AGENT, LABEL_PERSON)}
@@ -147,7 +148,11 @@ def _keep_labels(request: Request, context: LabellingContext, creator: str) -> d
 
 
 def _may_set_agent_label(request: Request, context: LabellingContext) -> bool:
-    """Whether adding or changing the label cannot make a selector miss its pods."""
+    """Whether we may add or change the agent label, which must not make a selector miss its pods.
+
+    So a custom resource gets the label only at its creation. An object with an owner, and an
+    existing pod, keep the value that they are sent with, if they have one.
+    """
     creates = request.operation is Operation.CREATE
     if request.kind in context.unlabelled_kinds:
         return False
@@ -263,13 +268,18 @@ def _compute_creator_of_new_object(
 def _compute_creator_after_update(
     request: Request, requester: str, context: LabellingContext
 ) -> _Creator:
+    """An update cannot name another creator: `created-by` keeps its stored value, or is removed.
+
+    The exception is a copy, whose `created-as` names another object. Decisions ignore a copy.
+    """
     new, old = request.object or {}, request.old_object or {}
     sent = _read_creator(new)
     stored = _read_creator(old)
     if request.kind == NAMESPACES:
         return sent._replace(username=stored.username)
-    # If we corrected an operator's copy, the operator would write it again and again. An agent is
-    # an operator only of objects with an owner: otherwise it applies an exported manifest.
+    # If we corrected an operator's copy, the operator would write it again and again. An agent
+    # counts as an operator only if the object has an owner. Otherwise we assume that the copy comes
+    # from an exported manifest.
     if _is_copy(request, new) and (not context.agent or _has_owner(request) or sent == stored):
         return sent
     # Keep the creator annotation when its creator replaces the object from a file. Terraform edits

@@ -44,7 +44,8 @@ def find_lockouts(identity: AgentIdentity, people: People, author: UserInfo) -> 
     """Yields an error for each subject that would turn reviewers or administrators into agents.
 
     An administrator may register other administrators, because an agent may really have such
-    permissions. The author never matches the identity, so one administrator remains.
+    permissions. One administrator then remains: config_validation.py denies an AgentIdentity that
+    matches its own author.
     """
     for subject in identity.subjects:
         if subject.kind is SubjectKind.SERVICE_ACCOUNT or has_distinguishing_extra(subject):

@@ -64,7 +64,10 @@ def get_creator_of_target(deletion: Deletion) -> str:
 
 
 def render_created_as(target: Target) -> str:
-    """The value of the annotation `created-as`. It lacks a name that is not generated yet."""
+    """The value of the annotation `created-as`, such as `deployments.apps/shop/web`.
+
+    If the API server has not generated the name yet, it is only `deployments.apps/shop`.
+    """
     return f"{target.kind}/{target.namespace}/{target.name}".removesuffix("/")
 
 
@@ -118,8 +121,8 @@ class OwnWorkCheck:
         losses = self.losses
         if losses and not all(self._may_be_own(each, environment) for each in losses.workloads):
             return False
-        # An object such as a custom resource that owns only Deployments is protected just because
-        # of them.
+        # An object such as a custom resource may be protected only because it owns Deployments.
+        # What counts then is who created those, and not who created the target.
         if self.deletion.kind not in KINDS and losses and losses.workloads and losses.volumes == 0:
             is_own = self._are_workloads_own(losses, environment)
         else:
@@ -155,11 +158,12 @@ class OwnWorkCheck:
         return creator in self.creator_names
 
     def _replaces_deleted_object(self) -> bool:
-        """Whether the target, or something that goes with it, replaces an approved deletion.
+        """Whether this would delete the replacement of an object whose deletion was approved.
 
-        Otherwise "delete and recreate" would leave production unprotected, and so would `undo`,
-        which recreates objects under the name of the person who runs it. A deletion is known until
-        the operator deletes its change request (Helm value `keepEnded`).
+        A replacement has the same name and another UID, and is never own work. Otherwise "delete
+        and recreate" would leave production unprotected, and so would `undo`, which recreates
+        objects under the name of the person who runs it. The earlier deletion is known until the
+        operator deletes its change request (Helm value `keepEnded`).
         """
         present = [self.deletion.target]
         if self.losses:
@@ -177,8 +181,9 @@ class OwnWorkCheck:
         return False
 
     def _replaces_contents_of_namespace(self, request: ChangeRequest) -> bool:
-        """A namespace's contents are not listed, so any later object in it may be a replacement.
+        """Whether the target was created after this request to delete its namespace.
 
+        The request does not list what the namespace held, so any later object may be a replacement.
         That holds even if the namespace was not deleted, since its approval allows emptying it.
         """
         deleted = request.target
@@ -188,7 +193,10 @@ class OwnWorkCheck:
         return self.created is None or requested is None or self.created >= requested
 
     def _are_losses_own(self, losses: Losses, environment: ProtectedEnvironment) -> bool:
-        """Where only data is protected, no volume is own work, and workloads do not matter."""
+        """Whether the requester created all that is deleted with the target.
+
+        Where only data is protected, no volume is own work, and workloads do not matter.
+        """
         if environment.protect is Protect.DATA:
             return losses.volumes == 0 and self._are_all_own(losses.data_creators)
         return losses.volumes is not None and self._are_all_own(losses.creators)
@@ -223,7 +231,10 @@ def _can_kind_be_own_work(kind: GroupResource, environment: ProtectedEnvironment
 
 
 def _list_approved_deletions(snapshot: Snapshot) -> Iterator[ChangeRequest]:
-    """One Approval is enough here, and it is not verified: that only errs towards protection."""
+    """The change requests for deletions that have at least one approval or confirmation.
+
+    These are neither verified nor counted. A wrong entry only makes own work require approval.
+    """
     for name, approvals in snapshot.approvals.items():
         request = snapshot.requests.get(name)
         is_approved = any(each.verdict is not ReviewerVerdict.REJECT for each in approvals)

@@ -37,7 +37,7 @@ def select_stateful_set_pvcs(stateful_set: JsonObject, pvc_names: Iterable[str])
 
 
 def list_pvc_stems(stateful_set: JsonObject) -> frozenset[str]:
-    """TEMPLATE-SET for each of the StatefulSet's volumeClaimTemplates."""
+    """The names of its PVCs without the ordinal: `data-db` for the template `data` of `db`."""
     templates = get_list(stateful_set, "spec", "volumeClaimTemplates")
     return frozenset(f"{get_name(each)}-{get_name(stateful_set)}" for each in templates)
 

@@ -1,8 +1,8 @@
 """How long Countersign retains what a deletion destroys.
 
-These periods apply to approved or confirmed deletions, and to own work. The operator retains the
-volumes, and the webhook allows such a deletion only after that (docs/reference/decision-rules.md,
-Retention of deleted data).
+These periods apply to deletions that reviewers have approved, to those that a person has confirmed
+with their own key (confirmation.py), and to own work. The webhook allows such a deletion only once
+the operator has retained its volumes (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
 from collections.abc import Iterable
@@ -75,10 +75,13 @@ def get_own_work_period(environments: Iterable[ProtectedEnvironment]) -> timedel
 def get_own_work_retention(environments: Iterable[ProtectedEnvironment]) -> timedelta:
     """How long a volume stays retained after it stops being own work; zero if it is not retained.
 
-    The operator retains such a volume in advance, from its creation until `get_own_work_period` and
-    then this time have passed. This time is at most `ownWork`, even if `keepDeleted` is longer,
-    because the disks of preview environments cost money. The operator releases a volume earlier if
-    its creator has deleted too many (features/undo/volumes/own_work.py).
+    Own work can be deleted at any moment, so the operator retains the volume as soon as it is
+    bound. With `ownWork: 24h` and `keepDeleted: 7d`, the volume is own work for 24 hours after its
+    creation, and stays retained for 24 more.
+
+    The result is at most `ownWork`, even if `keepDeleted` is longer, because the disks of preview
+    environments cost money. The operator releases a volume earlier if its creator has deleted too
+    many (features/undo/volumes/own_work.py).
     """
     periods = (
         min(_get_own_work_period_of_volumes(each), each.keep_deleted) for each in environments
@@ -93,18 +96,22 @@ def _get_own_work_period_of_volumes(environment: ProtectedEnvironment) -> timede
 
 
 def has_cascading_deletions(request: ChangeRequest) -> bool:
-    """Whether the history must also record what controllers delete after the request's target."""
+    """Whether controllers may delete other objects with the target that the history must record.
+
+    That is so if the request lists a dependent that is not a PVC, or if `may_own_lasting_objects`.
+    """
     return bool(request.dependents.besides_pvcs) or may_own_lasting_objects(request.target.kind)
 
 
 def may_own_lasting_objects(kind: GroupResource) -> bool:
-    """Whether what an object of this kind owns is recorded, even if none of it is protected.
+    """Whether an object of this kind may own objects that restoring it would not bring back.
 
-    That is unnecessary for workloads: their usual dependents are recreated, except PVCs, which the
-    operator saves in the deletion record (features/undo/volumes).
+    The history records such "lasting" objects, even if none of them is protected. Workloads do not
+    count: their usual dependents are recreated, except PVCs, which the operator saves in the
+    deletion record (features/undo/volumes).
     """
     if kind in RUNNING_KINDS:
         return False
-    # Nothing more is recorded for a kind with fixed losses, such as a PVC or a CRD. Reviewers are
-    # told that the objects of a CRD are permanently lost.
+    # A kind has `fixed_losses` if we do not look at what each object owns, as for a PVC or a CRD.
+    # Nothing more is recorded then. Reviewers are told that a CRD's objects are permanently lost.
     return kind not in KINDS or KINDS[kind].fixed_losses is None

@@ -166,7 +166,10 @@ def find_namespaces_covered_elsewhere(
 
 
 def lifts_lockdown(old: ProtectedEnvironment, new: ProtectedEnvironment) -> bool:
-    """Whether the change lifts a lockdown. Nobody may lift one in advance either."""
+    """Whether the change sets `spec.lockdownLifted` to a new incident.
+
+    That counts even if no such lockdown exists, so lifting one in advance requires approval too.
+    """
     return bool(new.lockdown_lifted) and new.lockdown_lifted != old.lockdown_lifted
 
 
