@@ -88,7 +88,10 @@ def evaluate_pod_exec(context: RuleContext) -> Finding:
 
 
 def uses_privileged_service_account(context: RuleContext) -> bool:
-    """An agent's ServiceAccount never counts, since its own requests are subject to these rules."""
+    """Whether `context.account` is privileged, and is not an agent's.
+
+    An agent's ServiceAccount never counts, since its own requests are subject to these rules.
+    """
     if not context.privileged_accounts.is_privileged(context.request.namespace, context.account):
         return False
     return _identify_used_account_as_agent(context) is None

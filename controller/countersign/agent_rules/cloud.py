@@ -74,8 +74,9 @@ def build_change_to_sign_for_cloud_login(
 ) -> Change:
     """Return the change that reviewers approve for cloud credentials.
 
-    If several environments list the ServiceAccount, no entry can make the access appear shorter
-    than it is.
+    Several environments may list the ServiceAccount. The access must not appear shorter than it is,
+    so this takes the longest `session`. It takes the shortest `useWithin`, because that is the one
+    that decision/quorum.py enforces.
     """
     signature, session = (
         min(each.use_within for each in cloud_accounts),

@@ -152,7 +152,9 @@ _TURNS_ON_AUTOMATED_SYNC: Final = has_automated_sync(NEW) & ~has_automated_sync(
 _PRUNES_AUTOMATICALLY: Final = has_automated_sync(NEW) & NEW.get_field(
     f"{AUTOMATED}.prune", default=False
 )
-# Without a last operation, automated sync tries again, also a prune that a person has terminated.
+# Agents may remove the state of a finished operation. If automated sync prunes, they may do so only
+# when they start a sync: without a last operation, automated sync would try again, and repeat even
+# a prune that a person has terminated.
 _CLEARS_FINISHED_STATE: Final = (
     ~NEW.has_field(_STATE)
     & OLD.get_field(f"{_STATE}.phase").is_in(_FINISHED_PHASES)
@@ -173,7 +175,7 @@ _FINALIZER_RESTRICTION: Final = Restriction(
 _UPDATE_RESTRICTIONS: Final = (
     _restrict_members("spec", _HARMLESS_SPEC_FIELDS),
     _restrict_members("spec.syncPolicy", _HARMLESS_POLICY_FIELDS),
-    # Together with automated sync itself, these require approval instead (the rule `Resume`).
+    # If the same update turns on automated sync, the rule `Resume` requires approval instead.
     *(
         Restriction(flag, turns_on(flag) & ~_TURNS_ON_AUTOMATED_SYNC)
         for flag in (f"{AUTOMATED}.prune", f"{AUTOMATED}.allowEmpty")

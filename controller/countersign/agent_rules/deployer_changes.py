@@ -88,6 +88,7 @@ AFFECTS_FLUX_SYNC: Final = join_terms_with_or(
     ),
 )
 
+# Whether the update removes or changes the annotation that makes Argo CD skip an Application
 ENDS_SKIPPING: Final = ~_OLD_NOTES.get_map_value(_SKIP_RECONCILE).equals(
     ""
 ) & ~_NOTES.get_map_value(_SKIP_RECONCILE).equals(_OLD_NOTES.get_map_value(_SKIP_RECONCILE))

@@ -1,7 +1,9 @@
 """Determines whether an agent itself suspended a Flux or Argo CD object.
 
 The object cannot prove it, since the requester controls its managedFields (invariant 5). So the
-history entry of each such write is named after the generation that the write creates.
+history proves it. If a change of the spec leaves the object suspended, the name of its history
+entry is derived from the requester and the new generation. `was_sync_suspended_by_requester` looks
+up these names, from the current generation backwards.
 """
 
 from collections.abc import Awaitable, Callable

@@ -28,7 +28,7 @@ _ARGO_CD_REASON: Final = (
     "Agents may not change what Argo CD applies or prunes, since Argo CD may act as cluster-admin."
 )
 _SOURCE_REASON: Final = "Agents may not change a source from which Flux may deploy with more permissions than agents have."
-# The fallback policies cannot name the fields.
+# The messages for the admission policies, which cannot name the denied fields as the webhook does
 FLUX_AS_ADMIN: Final = f"{_FLUX_REASON} {PROPOSE_IN_GIT_HINT}"
 ARGO_CD_AS_ADMIN: Final = f"{_ARGO_CD_REASON} {PROPOSE_IN_GIT_HINT}"
 SOURCE_DENIAL: Final = f"{_SOURCE_REASON} {PROPOSE_IN_GIT_HINT}"
@@ -40,7 +40,7 @@ def deny_flux_change_as_admin(context: RuleContext) -> Finding:
 
 
 def evaluate_argo_cd_change(context: RuleContext) -> Finding:
-    """Allow an update that matched the rule only by its zero values (deployer_zero_values.py)."""
+    """Deny the write, unless it only adds or drops empty values (deployer_zero_values.py)."""
     explanation = explain_restricted_fields(context.request)
     if not explanation:
         return None

@@ -19,7 +19,7 @@ class Grantable:
     """The names of admission policies that match all kinds."""
     reason: str
     limit: str = ""
-    """Words of the limit in docs/introduction/limits.md. Empty if the grant is harmless."""
+    """A quotation from docs/introduction/limits.md about the risk. Empty for a harmless grant."""
 
 
 GRANTABLE: Final = (

@@ -496,6 +496,7 @@ def _render_rule_match_cel(
     It assumes that the entry's resource rules have selected the request.
     """
     others = {ask for _, each in webhook_rules for ask in each} - operations
+    # Group the kinds that have the same operations. `[:2]` is the API group and the resource.
     by_operations: dict[tuple[str, ...], set[_ResourceOperation]] = {}
     for ask in sorted(operations):
         by_operations.setdefault(
@@ -521,6 +522,7 @@ def _render_operation_match_cel(
     It compares only the fields in which they differ.
     """
     tests = []
+    # `place` is the index of the field in a `_ResourceOperation`.
     for place, field in ((2, "request.operation"), (1, "kind"), (0, "request.resource.group")):
         values = {ask[place] for ask in operations}
         alike = {ask for ask in other_operations if ask[place] in values}

@@ -36,7 +36,7 @@ _IS_FOLLOWED: Final = (_GROUP + "/" + RESOURCE).is_in(
 
 
 def _get_group(owner: CelTerm) -> CelTerm:
-    """The core group is `v1` here."""
+    """The API group of an ownerReference: `apps` for `apps/v1`, but `v1` for the core group."""
     return owner.get_field("apiVersion").take_text_before("/")
 
 
@@ -51,6 +51,7 @@ def _is_workload(owner: CelTerm) -> CelTerm:
 
 
 def _is_lasting_custom_resource(owner: CelTerm) -> CelTerm:
+    """Whether the owner is a custom resource, but not a short-lived one such as a PipelineRun."""
     ephemeral = (each.partition(".") for each in EPHEMERAL_OWNER_KINDS)
     is_ephemeral = _get_group_and_kind(owner).is_in(
         f"{group or 'v1'}/{kind}" for kind, _, group in ephemeral
@@ -65,6 +66,11 @@ def _needs_check(owner: CelTerm) -> CelTerm:
 
 
 def _evaluate_owners(context: RuleContext) -> Finding:
+    """Deny the creation if an environment in Enforce mode would protect the new object.
+
+    It is allowed if each owner is a workload whose deletion requires approval there, and if
+    reviewers would then be shown this object.
+    """
     request = context.request
     # A namespace that is too new for the cache may be in any environment.
     namespace = request.namespace if request.namespace in context.snapshot.namespaces else ""

@@ -69,6 +69,7 @@ def evaluate_role(context: RuleContext) -> Finding:
 
 
 def evaluate_role_binding(context: RuleContext) -> Finding:
+    """Deny a binding that makes its new subjects privileged, unless all are registered agents."""
     request = context.request
     gives = find_most_severe_permission_of_role(
         parse_role(context.related_object or {})[1],
@@ -141,7 +142,8 @@ def _render_grants_any_permission_cel(permissions: Iterable[RbacPermission]) -> 
     """Return CEL that checks whether the RBAC `rule` grants any of the permissions.
 
     They are encoded in one string, since the API server compiles one long literal much faster than
-    many short ones.
+    many short ones. Its rows have the form `GROUP RESOURCES VERBS`, as in
+    `apps daemonsets,deployments patch,update;batch cronjobs delete`.
     """
     verbs_by_resource: dict[tuple[str, str], set[str]] = {}
     for right in permissions:

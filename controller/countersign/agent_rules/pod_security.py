@@ -34,10 +34,11 @@ _IS_PRIVILEGED: Final = _NEW_LABELS.get_map_value(_LEVEL).equals("privileged")
 CHANGES_ENFORCEMENT: Final = IS_NEW.if_else(
     _IS_PRIVILEGED, (_IS_ENFORCED | _IS_PRIVILEGED) & _KEYS.exists("key", _is_changed)
 )
-"""Adding a version to an enforced level counts too, since it replaces the default, `latest`.
+"""Whether the request changes the level or the version that a namespace already enforces.
 
-So does a first level of `privileged`, since it replaces the cluster's default level, which we
-cannot read. The other levels keep pods off the host in every version.
+Adding a version to an enforced level counts too, since it replaces the default, `latest`. So does
+a first level of `privileged`, since it replaces the cluster's default level, which we cannot read.
+Another first level does not count, since the other levels keep pods off the host in every version.
 """
 
 

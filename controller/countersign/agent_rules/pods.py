@@ -79,6 +79,7 @@ def _is_privileged_container(security_context: CelTerm) -> CelTerm:
 
 POD: Final = _select_pod_spec(NEW)
 RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
+# The annotations of the workload's pod template, after and before the request
 NOTES, _OLD_NOTES = (
     RESOURCE.equals("cronjobs")
     .if_else(tree.get_field("spec.jobTemplate.spec", {}), tree.get_field("spec", {}))

@@ -99,7 +99,10 @@ _ASK_SPONSOR: Final = "Ask the person you work for to run the same command."
 
 
 def _removes_protective_finalizer(finalizer: CelTerm) -> CelTerm:
-    """Without the finalizer `orphan`, the garbage collector deletes the dependants too."""
+    """Whether the update removes this finalizer, and it is `orphan` or on a kind that holds data.
+
+    Without the finalizer `orphan`, the garbage collector deletes the dependants too.
+    """
     matters = finalizer.equals("orphan") | RESOURCE.is_in(
         {kind.resource for kind in FINALIZER_PROTECTED_KINDS}
     )
@@ -107,7 +110,10 @@ def _removes_protective_finalizer(finalizer: CelTerm) -> CelTerm:
 
 
 def _drops_database() -> CelTerm:
-    """A new Database counts too, since it can name a database that already exists."""
+    """Whether the request may make CloudNativePG drop a database, now or at a later deletion.
+
+    A new Database counts too, since it can name a database that already exists.
+    """
     policy = "spec.databaseReclaimPolicy"
     drops = NEW.get_field("spec.ensure").equals("absent") | NEW.get_field(policy).equals("delete")
     changes = IS_NEW | has_field_changed("spec") | data_deletion.GAINS_OWNER
