@@ -7,8 +7,8 @@
 Start with `evaluate.py` and `bypasses.py`, the table of permissions that let an agent bypass
 Countersign. The other files answer four questions:
 
-- Which bypasses are open to an agent? `assess.py` finds them for the agent's posture, and
-  `agent_bindings.py` indexes the roles and bindings that can change the answer.
+- Which bypasses are open to an agent? The answer is called the agent's *posture*. `assess.py`
+  computes it, and `agent_bindings.py` indexes the roles and bindings that can change it.
 - Which ServiceAccounts are privileged, so that the agent rules must keep agents from them?
   `privileged_accounts.py` defines that, and computes it from all roles and bindings.
   `privileged_index.py` computes the same result incrementally, and `privileged_cache.py` provides

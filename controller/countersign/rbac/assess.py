@@ -95,6 +95,8 @@ class OpenBypass:
 
 @dataclass(frozen=True, slots=True)
 class Posture:
+    """The bypasses that are open to one agent, and whether we can see all of its permissions."""
+
     open: tuple[OpenBypass, ...]
     """The open bypasses, the most severe first."""
     has_human_permissions: bool = False
@@ -341,8 +343,8 @@ def _is_harmless_grant(
 ) -> bool:
     """Whether the permission gains the agent nothing.
 
-    Such a permission only leads to ServiceAccounts of this same agent, or to writes in our
-    namespace, which our admission policies deny.
+    That is so if it only leads to ServiceAccounts of this same agent. In our namespace, everything
+    but reading Secrets is harmless, because our admission policies deny agents' writes there.
     """
     if not scope.namespace:
         return False

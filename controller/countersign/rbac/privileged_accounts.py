@@ -536,7 +536,7 @@ def _matches_resource(rule: PolicyRule, resource: str) -> bool:
 
 
 def list_agent_service_accounts(identities: Iterable[AgentIdentity]) -> set[NamespacedName]:
-    """The ServiceAccounts that may be agents."""
+    """The ServiceAccounts that may be agents. The name is `*` unless the subject names one user."""
     return {
         (namespace, get_exact_username(subject).rpartition(":")[2].lower() or ANY)
         for identity in identities
@@ -559,6 +559,8 @@ def _list_subject_namespaces(subject: Subject) -> Collection[str]:
                 else ()
             )
         case SubjectKind.USER:
+            # `fixed` is the name up to its first wildcard. `system:serviceaccount:ci:*` can match
+            # only accounts of `ci`, but `system:serviceaccount:c*` and `sys*` count for all.
             fixed = subject.name.partition("*")[0].partition("?")[0]
             namespace, colon, _ = fixed.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
             if fixed.startswith(SERVICE_ACCOUNT_PREFIX) and colon:

@@ -87,7 +87,8 @@ class PrivilegedAccountTracker:
 class LivePrivilegedAccounts:
     """Finds the privileged ServiceAccounts for the webhook.
 
-    The webhook never allows a request from its cache alone.
+    The webhook never allows a request from its cache alone. So this class can also ask the API
+    server about one ServiceAccount (`check_privilege_by_access_review`).
     """
 
     def __init__(self, rbac_cache: RbacCache, authorizers: AccessReviewClient) -> None:
@@ -125,6 +126,10 @@ class LivePrivilegedAccounts:
         is_known = known_privileged.is_privileged(namespace, name)
 
         def choose_access_review_namespace(permission: RbacPermission) -> str:
+            """Ask about the account's own namespace if a permission there would change the result.
+
+            Otherwise ask about kube-system, to find a permission beyond that namespace.
+            """
             if not permission.namespaced:
                 return ""
             is_at_home = (

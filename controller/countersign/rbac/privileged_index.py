@@ -296,6 +296,7 @@ class PrivilegedAccountIndex:
         )
 
     def _can_be_privileged(self, account: NamespacedName) -> bool:
+        """Whether a binding can make it privileged. Built-in controllers are so without one."""
         return account not in BUILT_IN_ACCOUNTS and not isinstance(
             self._agents.identify_user(build_service_account_user(*account)), Agent
         )

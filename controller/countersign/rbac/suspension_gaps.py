@@ -19,6 +19,8 @@ IMPERSONATES: Final = "CanImpersonate"
 WRITES_POLICIES: Final = "CanWritePolicies"
 _REVIEWS: Final = frozenset({AUTHENTICATION, "authorization.k8s.io"})
 _CONNECTS: Final = ("/exec", "/attach", "/portforward", "/proxy")
+_POLICY_RESOURCE_STEM: Final = "admissionpolic"
+"""What resources such as `validatingadmissionpolicies` and `…admissionpolicybindings` share."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,15 +39,17 @@ def find_ways_to_bypass_suspension(
     Writes to webhook configurations do go through admission, so a suspension denies them.
     """
     found = []
-    for opening in find_bypasses_open_to_agent(identity, rbac, installation_settings).open:
-        if opening.bypass.name == IMPERSONATES:
-            found.append(opening)
-        elif opening.bypass.name == WRITES_POLICIES and (
-            asks := tuple(
-                ask for ask in opening.access_requests if "admissionpolic" in ask.resource
+    for open_bypass in find_bypasses_open_to_agent(identity, rbac, installation_settings).open:
+        if open_bypass.bypass.name == IMPERSONATES:
+            found.append(open_bypass)
+        elif open_bypass.bypass.name == WRITES_POLICIES:
+            policy_writes = tuple(
+                request
+                for request in open_bypass.access_requests
+                if _POLICY_RESOURCE_STEM in request.resource
             )
-        ):
-            found.append(replace(opening, access_requests=asks))
+            if policy_writes:
+                found.append(replace(open_bypass, access_requests=policy_writes))
     return tuple(found)
 
 
@@ -70,16 +74,19 @@ def _allows_writes(rule: PolicyRule) -> bool:
 
 
 def _binds_only_agent(binding: Binding, identity: AgentIdentity) -> bool:
-    groups = {
+    """Whether every user and every member of a group that the binding names is this agent."""
+    # If a subject also requires `groups` or `extra`, only some members of its group are the agent.
+    whole_groups = {
         each.name
         for each in identity.subjects
         if each.kind is SubjectKind.GROUP and not each.groups and not each.extra
-    } | {
+    }
+    namespace_groups = {
         f"system:serviceaccounts:{each.namespace}"
         for each in identity.subjects
         if each.kind is SubjectKind.SERVICE_ACCOUNT and each.name == "*"
     }
-    return set(binding.groups) <= groups and all(
+    return set(binding.groups) <= whole_groups | namespace_groups and all(
         any(subject_matches_user(subject, _build_user_info(name)) for subject in identity.subjects)
         for name in binding.users
     )
