@@ -100,7 +100,8 @@ def list_kinds_that_get_agent_label(
 ) -> list[GroupResource]:
     """The kinds whose objects get the label of the agent that writes them.
 
-    It includes the exempted ones, since the agent rules apply to all of these kinds.
+    The list includes even `ClusterConfig.unlabelled_kinds`, whose objects do not get the label,
+    since the agent rules apply to all of these kinds.
     """
     listed = [kind for environment in environments for kind in environment.resources]
     owning = [

@@ -81,7 +81,8 @@ def _build_removal_warning_per_reviewer(
         name, required = environment.meta.name, environment.approvals.required
         able = frozenset(list_available_approvers(environment, people, _EARLIEST_TIME))
         if len(able) > required + 2:
-            continue
+            continue  # Enough are left even after two removals.
+        # With very few Reviewers, it also matters if one is removed who cannot approve here.
         for reviewer in people.reviewers if len(reviewers) <= required + 2 else able:
             left, registered = len(able - {reviewer}), len(reviewers) - 1
             if has_too_few_reviewers_to_add_another(required, left, registered):

@@ -98,7 +98,7 @@ def lower_ascii(username: str) -> str:
 def convert_glob_to_regex(pattern: str) -> str:
     """Return an RE2 pattern that matches a whole text like the globs in decision/identify.py.
 
-    `*` matches any characters, and `?` matches one character.
+    `*` matches any characters, and `?` matches one character: `bot-*` becomes `^(?s:bot-.*)$`.
     """
     parts = {"*": ".*", "?": "."}
     return (
@@ -130,7 +130,8 @@ def build_subject_match_cel(
 ) -> str:
     """CEL: whether the requester matches a subject of an AgentIdentity.
 
-    The result is the same as in decision/identify.py.
+    The result is the same as in decision/identify.py, except that CEL ignores only the case of the
+    letters A to Z in a username.
     """
     conditions = [
         _build_name_match_cel(subject, requester),
@@ -192,6 +193,7 @@ def build_is_builtin_controller_cel() -> str:
 
 
 def build_is_human_cel() -> str:
+    """CEL: whether the username is not a machine's. An agent with such a username matches too."""
     return negate(_IS_MACHINE_USERNAME)
 
 

@@ -95,7 +95,7 @@ IS_NAMESPACE: Final = 'request.resource.resource == "namespaces" && request.reso
 IS_CUSTOM: Final = f"!(request.resource.group in {quote_string_list(BUILT_IN_GROUPS)})"
 CREATES: Final = 'request.operation == "CREATE"'
 IS_FROM_FILE: Final = "!has(object.metadata.uid)"
-"""A manifest, as `kubectl replace` sends it, has no UID."""
+"""CEL: whether the object comes from a manifest, as with `kubectl replace`. That has no UID."""
 REPLACES_CUSTOM_RESOURCE: Final = f"{IS_FROM_FILE} && {IS_CUSTOM}"
 KIND: Final = (
     'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)'
@@ -155,6 +155,12 @@ def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
     """The CEL variables that the mutating and the validating policy share.
 
     They depend on the variable `agent`.
+
+    - `isNoted`: whether objects of this kind get the annotation `created-by`.
+    - `isLabelled`: whether the new or the old object has the agent label or the person label.
+    - `asker`: the value of `created-by` that names the requester.
+    - `sent`: the `created-by` of the new object; "" if it is absent or a copy.
+    - `noted`: the `created-by` of the stored object; "" if it is absent or cannot be trusted.
     """
     noted = {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
     return [

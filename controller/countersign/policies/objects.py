@@ -451,6 +451,8 @@ def build_label_object_selector(cluster_config: ClusterConfig, label: str = LABE
 
     For each policy or webhook that matches a request, the API server converts the whole object
     before it evaluates who the requester is. A selector avoids that cost.
+
+    Without our mutating policy the labels may be missing, so the selector then matches everything.
     """
     return (
         {"matchExpressions": [{"key": label, "operator": "Exists"}]}

@@ -41,6 +41,7 @@ _ALLOWED_KEYS: Final = (
     f"{names.GROUP}/aggregate-to-agent",
     f"{names.GROUP}/aggregate-to-webhook",
 )
+# Matches `kube-countersign.dev/…`, and subdomains such as `suspension.kube-countersign.dev/…`
 _OUR_KEYS: Final = f"(^|[.]){names.GROUP.replace('.', '[.]')}/"
 _TEMPLATES: Final = ("spec.template", "spec.jobTemplate", "spec.jobTemplate.spec.template")
 _MESSAGE: Final = "Agents may not set Countersign's internal labels and annotations. Retry without "
@@ -79,7 +80,10 @@ def _build_metadata_validation() -> Json:
 
 
 def _build_is_unconcerned_cel() -> str:
-    """Our custom resources have stricter policies of their own."""
+    """CEL: whether the request is anything but an agent's creation or update of a user's object.
+
+    Our custom resources are left out, because they have stricter policies of their own.
+    """
     return join_with_or(
         "!variables.agent",
         negate(build_operation_in_cel("CREATE", "UPDATE")),

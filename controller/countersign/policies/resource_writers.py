@@ -185,8 +185,9 @@ def _build_spec_and_metadata_unchanged_cel() -> str:
 
     The variable `free` names that annotation. Its record in `managedFields` may change too.
 
-    The reason may change any number of times, so it has a fixed limit. That limit must not block a
-    withdrawal, which happens at most twice, or the webhook.
+    The requester may change the annotation `reason` any number of times, so `managedFields` then
+    has a fixed maximum size. That size must not block the webhook, or a withdrawal, which happens
+    at most twice. So each of those writes may add `_MANAGED_FIELDS_PER_WRITE` characters instead.
     """
     reason = quote_string(ANNOTATION_REASON)
     return join_with_and(
@@ -210,7 +211,8 @@ def build_maps_equal_except_cel(old: str, new: str, except_key: str) -> str:
 def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
     """CEL: the one annotation of a ChangeRequest that this update may change, or "".
 
-    An agent may have a person's username, but never acts as that person.
+    The webhook may write `rejection` or `meanwhile`, the requester or a sponsor `withdrawn-by`, and
+    the requester `reason`. An agent that has a person's username never counts as that person.
     """
     reason, withdrawn = quote_string(ANNOTATION_REASON), quote_string(ANNOTATION_WITHDRAWN)
     asked = join_with_and(

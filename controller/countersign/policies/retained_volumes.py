@@ -145,7 +145,8 @@ def _build_deletion_record_name_cel() -> str:
     """CEL: the name that `discard` takes for this volume.
 
     That is the volume's own name if it is retained in advance. Otherwise it is the name of the
-    retention record, read from the canonical JSON in the volume's annotation.
+    retention record, read from the canonical JSON in the volume's annotation: the text between
+    `"record":"` and the next quote. If the annotation lacks it, the result is the word NAME.
     """
     record = (
         f"""({_ANNOTATION.old_value} + '"record":"NAME"').split('"record":"')[1].split('"')[0]"""

@@ -132,12 +132,12 @@ def split_identities_into_cel_shards(
     # The first shard matches the namespaces of `agents_only`, so it exists even without identities.
     builders = [_ShardBuilder()] if agents_only else []
     left_out: list[str] = []
-    known_by_namespace = _find_accounts_named_after_identity(
+    implied_usernames = _find_accounts_named_after_identity(
         identities, tuple(map(_build_username_prefix, agents_only))
     )
     for identity in sorted(identities, key=_get_creation_sort_key):
         name = identity.meta.name
-        entries = _list_shard_entries(identity, requester, known_by_namespace)
+        entries = _list_shard_entries(identity, requester, implied_usernames)
         fits = True
         for username, condition in entries:
             if not _add_username_or_condition_to_shard(builders, name, username, condition):
@@ -157,12 +157,13 @@ def split_identities_into_cel_shards(
 
 
 def _list_shard_entries(
-    identity: AgentIdentity, requester: RequesterFields, known_by_namespace: Collection[str]
+    identity: AgentIdentity, requester: RequesterFields, implied_usernames: Collection[str]
 ) -> list[tuple[str, str]]:
     """The entries that match an AgentIdentity, as pairs of a username and a CEL condition.
 
-    Each exact username gets an entry `(username, "")`, unless it is in `known_by_namespace`. All
-    other subjects, such as globs and groups, share one last entry `("", condition)`.
+    Each exact username gets an entry `(username, "")`. All other subjects, such as globs and
+    groups, share one last entry `("", condition)`. The `implied_usernames` need no entry, because
+    `AgentShard.agents_only` already matches them, and gives the name of their AgentIdentity.
     """
     usernames: list[str] = []
     conditions: list[str] = []
@@ -173,9 +174,7 @@ def _list_shard_entries(
             conditions.append(build_subject_match_cel(subject, requester))
 
     entries = [
-        (username, "")
-        for username in dict.fromkeys(usernames)
-        if username not in known_by_namespace
+        (username, "") for username in dict.fromkeys(usernames) if username not in implied_usernames
     ]
     if conditions:
         entries.append(("", join_with_or(*conditions)))

@@ -44,6 +44,7 @@ from countersign.policies.shards import split_identities_into_cel_shards
 _IS_AGENT_IDENTITY: Final = join_with_and(
     f"request.resource.group == {quote_string(GROUP)}", build_resource_in_cel(["agentidentities"])
 )
+# The dry run that checks whether a suspension is enforced: it expects a denial that names the ID.
 _IS_PROBE: Final = join_with_and(
     _IS_AGENT_IDENTITY, build_subresource_is_cel("status"), "request.?dryRun.orValue(false)"
 )

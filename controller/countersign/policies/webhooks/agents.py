@@ -118,7 +118,8 @@ def _build_agent_deletion_webhook(
 def _build_scale_down_cel() -> str:
     """CEL: the subresource `scale` gets fewer replicas.
 
-    A Scale omits zero, and does not show whether the StatefulSet would delete PVCs.
+    Every decrease matches, because a Scale does not show whether the StatefulSet would delete PVCs.
+    A Scale omits `replicas` if it is zero.
     """
     return join_with_and(
         build_subresource_is_cel("scale"),

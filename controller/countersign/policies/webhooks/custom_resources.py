@@ -121,7 +121,7 @@ def _build_protected_deletion_cel(environments: Sequence[ProtectedEnvironment], 
 
 
 def _build_approval_webhook(cluster_config: ClusterConfig, is_rejection_cel: str) -> Json:
-    """Matches every requester, since the webhook validates each new Approval."""
+    """Matches anybody's new Approval, except the rejections that the entry `revocations` gets."""
     rule = ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster")
     condition = build_named_match_condition("not-a-revocation", negate(is_rejection_cel))
     return build_webhook_entry(cluster_config, "approvals", [rule], [condition])

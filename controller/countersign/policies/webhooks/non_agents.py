@@ -57,7 +57,9 @@ def build_webhooks_for_non_agents(
 ) -> list[Json]:
     """The entries `people…` match humans, and the entries `everyone…` match machines.
 
-    Environments in Audit mode have entries of their own, since those fail open.
+    Environments in Audit mode have entries of their own, `…-trial`, since those fail open. The
+    entry `…-trial-listed` is for kinds that only such environments list, in the namespaces that are
+    labelled for Enforce mode.
     """
     entries: list[Json] = []
     for name, is_requester, protect_from in (
