@@ -21,6 +21,7 @@ from countersign.signatures.statement import render_text_to_sign
 
 _MAX_COMPARED_REQUESTS: Final = 100  # the number of recent requests to compare a signature with
 
+# Each row has words for the message, an encoding, and the byte order mark that begins the file.
 _ENCODINGS: Final = (
     ("", "utf-8", ""),
     ("", "utf-16-le", "\ufeff"),

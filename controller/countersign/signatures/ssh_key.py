@@ -161,6 +161,7 @@ def _raise_unreadable_key(reason: str) -> NoReturn:
 
 def _reject_common_paste_mistakes(line: str) -> None:
     """Raise InvalidKeyError with a specific hint if the line shows a common copying mistake."""
+    # A key in the middle of the line, as in known_hosts: `example.com ssh-ed25519 AAAA…`
     if key := re.search(rf"(?<![\w.@-])({'|'.join(map(re.escape, _READERS))})[ \t]+AAAA", line):
         before = line[: key.start()].strip()
         _raise_unreadable_key(
@@ -259,6 +260,7 @@ _READERS: Final[Mapping[str, Callable[[SshWireReader], _ParsedKey]]] = {
 
 
 _SSH_APPLICATION_PREFIX: Final = b"ssh:"
+# A host name in lower case with at least one dot, such as `approve.example.com`
 _HOST: Final = re.compile(
     rb"(?=.{1,253}$)[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+"
 )

@@ -70,7 +70,8 @@ class Act:
     def list_request_names(self, round_number: int) -> Iterator[str]:
         """Yield the names that this round's change request may have.
 
-        If another act already uses a name, the caller tries the next one.
+        The first is like `delete-namespace-shop-1a2b3c4d`, and each further one has more digits. If
+        another act already uses a name, the caller tries the next one.
         """
         target = self.target
         kind = _KIND_NAMES.get(target.resource, target.resource)
