@@ -7,7 +7,7 @@ import json
 from countersign.decision_log.record import ChainHead
 from countersign.decision_log.verification import verify_log
 from countersign.decision_log.witness_formats import extract_witnesses
-from countersign.decision_log.witnesses import find_checkpoints_contradicting_log
+from countersign.decision_log.witnesses import find_witnesses_contradicting_log
 
 KEY = "kube-countersign.dev/log"
 
@@ -27,7 +27,7 @@ def build_log(count=5, process="p1", word="kiro"):
 def check_witnesses(lines, *witnesses, whole=True):
     result = verify_log(lines)
     assert not result.faults, "what the chain shows by itself is another test's"
-    return list(find_checkpoints_contradicting_log(witnesses, result.chains, is_complete_log=whole))
+    return list(find_witnesses_contradicting_log(witnesses, result.chains, is_complete_log=whole))
 
 
 def test_complete_log_matches_all_record_hashes_stored_outside_it():

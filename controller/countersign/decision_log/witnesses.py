@@ -22,8 +22,8 @@ class Witness(NamedTuple):
     hash: str
 
 
-def find_checkpoints_contradicting_log(
-    external_checkpoints: Iterable[Witness],
+def find_witnesses_contradicting_log(
+    witnesses: Iterable[Witness],
     hash_chains: Mapping[str, HashChain],
     *,
     is_complete_log: bool = True,
@@ -32,7 +32,7 @@ def find_checkpoints_contradicting_log(
 
     If `is_complete_log` is False, older records may be missing (a rotated log).
     """
-    for witness in external_checkpoints:
+    for witness in witnesses:
         chain = hash_chains.get(witness.chain)
         if (chain and chain.get_hash(witness.seq) == witness.hash) or (
             not is_complete_log and (not chain or witness.seq < chain.first_seq)

@@ -39,7 +39,7 @@ from countersign.decision_log.reader import (
 from countersign.decision_log.stored.verification import verify_stored_log
 from countersign.decision_log.verification import HashChain, LogVerification, verify_log
 from countersign.decision_log.witness_formats import extract_witnesses
-from countersign.decision_log.witnesses import Witness, find_checkpoints_contradicting_log
+from countersign.decision_log.witnesses import Witness, find_witnesses_contradicting_log
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import render_canonical_json
 from countersign.kube.errors import CountersignError
@@ -377,9 +377,7 @@ def _print_log_verification_result(
             f"Verification failed, because records were changed or are missing: {_pluralize(len(result.faults), 'error')} in {_pluralize(result.records, 'record')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
     if contradicted := list(
-        find_checkpoints_contradicting_log(
-            witnesses, result.chains, is_complete_log=is_complete_log
-        )
+        find_witnesses_contradicting_log(witnesses, result.chains, is_complete_log=is_complete_log)
     ):
         _print_errors(contradicted)
         return print_and_return_status(
