@@ -68,8 +68,7 @@ class Mode(StrEnum):
 
 
 class Registration(StrEnum):
-    """Once it is closed, registering a Reviewer requires approval (decision/registration.py)."""
-
+    # Once it is closed, registering a Reviewer requires approval (decision/registration.py).
     OPEN = "Open"
     CLOSED = "Closed"
 
