@@ -71,9 +71,9 @@ def release(tmp_path_factory):
 @pytest.fixture(scope="module")
 def history():
     """Alice has deleted one object of each of `COPIED_KINDS`, and a ConfigMap that one of them owned."""
-    kept = HistoryHarness()
-    kept.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
-    store = create_store(kept, "db")
+    harness = HistoryHarness()
+    harness.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
+    store = create_store(harness, "db")
     owner = {"apiVersion": "example.com/v1", "kind": "Store", "name": "db"}
     owner["uid"] = store["metadata"]["uid"]
 
@@ -85,15 +85,15 @@ def history():
 
     owned = {"namespace": "payments", "ownerReferences": [owner]}
     record(
-        kept,
-        build_cluster_deletion(CRDS, create_crd(kept)),
+        harness,
+        build_cluster_deletion(CRDS, create_crd(harness)),
         build_deletion(RBAC, "ClusterRole", "reader", {}),
         build_deletion("storage.k8s.io", "CSIDriver", "fast", {}),
         build_deletion("", "ConfigMap", "settings", owned),
     )
-    create_and_delete_configuration(kept)
-    Leader(kept).catch_up()
-    return kept
+    create_and_delete_configuration(harness)
+    Leader(harness).catch_up()
+    return harness
 
 
 def list_stored(history, plural):
