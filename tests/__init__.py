@@ -17,6 +17,8 @@ Paths begin at tests/.
   (support/fake_kubectl.py) or a subclass.
 - `desk`: a `FakeReviewKubectl` (support/signing_desk.py). It is a reviewer's fake kubectl, with
   change requests to approve.
+- `stage`: a `Stage` (jailbreak/_stage.py), through which an attack creates its targets, sends its
+  requests and checks the outcome. jailbreak/conftest.py explains `ATTACK` and the control run.
 - `built`: the admission policies and the webhook configuration that the operator would write, from
   `compile_admission_objects` (support/agent_rules.py). support/admission.py simulates what the API
   server does with them.

@@ -10,5 +10,6 @@ follow an agent's deletion, read these packages in order:
 5. The agent tries again. `decision_log` records each decision.
 
 `policies`, `agent_rules` and `rbac` keep an agent from going around the webhook. `features` has
-everything that builds on this core, such as `undo`. docs/architecture.md lists all packages.
+everything that builds on this core, such as `undo`. docs/architecture.md lists all packages, and
+the invariants that comments cite by number.
 """

@@ -122,6 +122,8 @@ class Human:
 
 @dataclass(frozen=True, slots=True)
 class Machine:
+    """A requester that is neither a person nor a registered agent, such as a controller."""
+
     username: str
     builtin: bool
     """Whether it is one of kube-controller-manager's identities (`BUILTIN_CONTROLLERS`)."""

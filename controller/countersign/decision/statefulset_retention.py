@@ -16,8 +16,9 @@ def find_auto_deleted_pvcs(
 ) -> tuple[str, ...]:
     """Returns the PVCs that a StatefulSet may delete when it is scaled down.
 
-    `pvc_names` are the PVCs in its namespace. For a `new` StatefulSet, the result also has those
-    that it may delete when it is deleted.
+    `pvc_names` are the PVCs in its namespace. `new` means that the request creates the
+    StatefulSet, which may adopt existing PVCs. The result then also has those that it may delete
+    when it is deleted.
     """
     when = ("whenScaled", "whenDeleted") if new else ("whenScaled",)
     return (

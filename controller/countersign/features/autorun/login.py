@@ -101,6 +101,8 @@ def _identify_parent_process() -> str:
     field 22).
     """
     with suppress(OSError):
+        stat = Path(f"/proc/{os.getppid()}/stat").read_bytes()
         # Field 2 is `(COMMAND)`, which may contain spaces. After it, field 22 has the index 19.
-        return f"{os.getppid()} {int(Path(f'/proc/{os.getppid()}/stat').read_bytes().rpartition(b')')[2].split()[19])}"
+        fields_after_command = stat.rpartition(b")")[2].split()
+        return f"{os.getppid()} {int(fields_after_command[19])}"
     return str(os.getppid())

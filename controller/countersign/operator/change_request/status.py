@@ -46,9 +46,9 @@ class TargetObservation:
     """What the operator observed about a change request's target."""
 
     done: bool = False
-    """The requested change has been executed."""
+    """The requested change has happened. It counts as executed only if it was also approved."""
     gone: bool = False
-    """The target was deleted in another way."""
+    """The target is deleted or terminating. For a deletion, `done` is then true as well."""
     changed: bool = False
     """The target has changed, so that no approval of this request would match it."""
 
@@ -102,8 +102,8 @@ def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: Change
     (docs/reference/decision-rules.md).
     """
     if request.target.kind in SCALABLE_KINDS:
-        # A deletion request without `replicas` may stand for a scale to zero: that is how one was
-        # stored before it had a change request of its own, with the operation UPDATE.
+        # Today, a scale to zero is stored with the operation UPDATE. Earlier releases stored it as
+        # a deletion request without `replicas`, so such a request may stand for a scale to zero.
         stopped = (
             get_mapping(live_object, "spec").get("replicas") == 0
             and request.change.replicas is None

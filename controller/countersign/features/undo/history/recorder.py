@@ -83,9 +83,9 @@ class HistoryRecorder:
         CannotDecideError.
         """
         snapshot = self._state.snapshot()
-        is_approved = allow.reason in BY_APPROVAL or allow.reason is Reason.OWN_WORK
+        is_approved_or_own = allow.reason in BY_APPROVAL or allow.reason is Reason.OWN_WORK
         if (
-            not is_approved
+            not is_approved_or_own
             and is_recordable(request, self._own_namespaces)
             and await self._rule.applies_to(request, snapshot)
             and (draft := self._draft_entry(request, snapshot))
@@ -97,7 +97,7 @@ class HistoryRecorder:
             result = await self._record_without_denying(request)
         if isinstance(result, AdmissionAnswer):
             return result
-        if not result:
+        if not result:  # Otherwise it is the text that says why the write has no copy.
             return allow
         warning = f"countersign: this change cannot be undone: {result}"
         return replace(allow, warnings=(*allow.warnings, warning))
@@ -123,10 +123,11 @@ class HistoryRecorder:
     ) -> bool:
         """Wait up to `max_seconds` until the operator has prepared an approved deletion.
 
-        The operator writes the deletion record only while the target exists. A deletion that
-        cascades is denied until the operator is ready. Any other deletion waits only half as long,
-        and then goes on without the operator.
-        Return False if no wait was needed.
+        The operator writes the deletion record only while the target exists. A deletion without a
+        cascade waits only half as long, since it may go on without the operator. One with a cascade
+        may not, which `record_approved_deletion` checks afterwards.
+
+        Return whether it has waited, even if the time ran out.
         """
         if not _is_approved_non_dry_run_deletion(approved_request, request):
             return False
@@ -172,8 +173,9 @@ class HistoryRecorder:
                 request, is_approved=True, reviewers_expect_restore=is_promised
             )
         elif request.kind == NAMESPACES:
-            # The history webhook does not see a tool delete the Namespace itself. So record that
-            # now; the entry only counts once the namespace is gone.
+            # This is an approved update that makes another tool, such as Argo CD, delete the
+            # Namespace. The history webhook will not see that deletion, so record it now. The entry
+            # only counts once the namespace is gone.
             deletion = replace(request, operation=Operation.DELETE, object=None)
             await self._record_change(
                 deletion, is_approved=True, reviewers_expect_restore=is_promised

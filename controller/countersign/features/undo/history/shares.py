@@ -1,10 +1,10 @@
 """Selects the first copies, and measures each agent's share of the history for them.
 
-An entry's header says what the write destroyed of an object that the agent did not create. Of the
-entries with the same agent, object and destroyed part, one is the first copy, and is never evicted
-(docs/reference/change-history.md, First copies). An agent whose first copies fill its share may
-destroy nothing more. The operator adds them up, and lists those agents in a ConfigMap that the
-webhook reads.
+An entry's header says what the write destroyed of an object that the agent did not create: the
+whole object, or a set of its fields (destruction.py). Of the entries with the same agent, object
+and destroyed part, one is the first copy, and is never evicted (docs/reference/change-history.md,
+First copies). An agent whose first copies fill its share may destroy nothing more. The operator
+adds them up, and lists those agents in a ConfigMap that the webhook reads.
 """
 
 from collections import Counter
@@ -26,7 +26,8 @@ SHARES: Final = "shares"
 """The name of the ConfigMap that lists the agents whose share is full."""
 _FULL_KEY: Final = f"{GROUP}/full-shares"
 
-# All first copies together fit into the pool of deletions (eviction.py).
+# The part of the history's size that the first copies of all agents together may fill. It is small
+# enough for them to fit into the pool of deletions (eviction.py).
 _ALL_AGENTS: Final = 1 / 4
 _CACHE_SECONDS: Final = 2.0
 _READ_TIMEOUT: Final = 0.5
@@ -63,6 +64,8 @@ def measure_shares(first_copies: Iterable[HistoryEntry], limits: HistoryLimits) 
     shares = {}
     for agent, size in used.items():
         of_own_limit = size / (limits.max_bytes * AGENT_SHARE)
+        # This reaches 1 only if both hold: all agents together have filled `total`, and this agent
+        # has used at least its equal part of that.
         of_equal_part = min(size * len(used), used.total()) / total
         shares[agent] = max(of_own_limit, of_equal_part)
     return shares

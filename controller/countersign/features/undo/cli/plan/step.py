@@ -41,9 +41,9 @@ class JoinReason(Enum):
     SELECTED = auto()
     """The arguments match one of its changes, or name its disk."""
     IN_RECORD = auto()
-    """A selected deletion with a record has removed it."""
+    """It was removed by a selected deletion that has a deletion record (volumes/record.py)."""
     IN_CASCADE = auto()
-    """Its deletion is one of the selection's causes, or one of their effects."""
+    """Its deletion is in `Selection.causes`, or was caused by one that is."""
     DISK_OF_NAMESPACE = auto()
     """It is a retained PVC of a selected namespace, and the history has no copy of it."""
     IN_HELM_UPGRADE = auto()
@@ -51,11 +51,11 @@ class JoinReason(Enum):
     IN_INVENTORY = auto()
     """It was there when a selected deletion was approved, and the history has no copy of it."""
     DISK_OF_OBJECT = auto()
-    """It is a retained PVC that went with a restored object, or that one mounts."""
+    """It is a retained PVC that was deleted with a restored object, or is mounted by one."""
     NEEDED = auto()
-    """A restored object needs it (needs.py), or it went with something that is needed."""
+    """A restored object needs it (needs.py), or it was deleted with one that is needed."""
     IN_CLUSTER_OBJECT = auto()
-    """It went with a CRD, or with a cluster-scoped custom resource."""
+    """It was deleted with a CRD, or with a cluster-scoped custom resource."""
     IN_APPLICATION = auto()
     """It is cluster-scoped, and belongs to the restored objects (belonging.py)."""
     NAMESPACE_OF_DISK = auto()
@@ -69,7 +69,7 @@ class UndoStep(NamedTuple):
     action: UndoAction
     place: ObjectLocation
     changes: Sequence[RecordedChange]
-    """The selected changes that were stored and are not undone yet, the oldest first."""
+    """The selected changes that the API server stored, and that are not undone, oldest first."""
     wanted: JsonObject
     """The object as it was before the changes; empty if there was none."""
     live: JsonObject
@@ -91,7 +91,10 @@ class UndoStep(NamedTuple):
     """Set if the object is one of that release's revisions."""
     reason: JoinReason = JoinReason.SELECTED
     is_from_outside: bool = False
-    """Whether it joined as a cluster-scoped object, or after one. It is skipped if that one is."""
+    """Whether it joined the plan as a cluster-scoped object (IN_APPLICATION), or later than one.
+
+    If the user declines the privileged steps, it is skipped with them (consent.py).
+    """
 
     @property
     def writes(self) -> bool:
@@ -103,7 +106,10 @@ class UndoStep(NamedTuple):
 
     @property
     def recreates(self) -> bool:
-        """Whether it concerns a deleted object, rather than fields of the live one."""
+        """Whether `wanted` and `live` are not the same object, as for a restore or a replacement.
+
+        It is also true if `wanted` is empty, as when the step deletes a new object.
+        """
         return not get_uid(self.live) or get_uid(self.wanted) != get_uid(self.live)
 
     @property
@@ -115,5 +121,8 @@ class UndoStep(NamedTuple):
         return self._replace(action=action, notes=notes)
 
     def skip(self, *obstacles: StepNote, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
-        """Returns the step with these obstacles in place of its notes and earlier obstacles."""
+        """Returns the step with these obstacles in place of its notes and earlier obstacles.
+
+        By default, the plan then shows it as "cannot undo", and not as "skip" (STAYS).
+        """
         return self._replace(action=action, notes=(), obstacles=obstacles)
