@@ -273,7 +273,16 @@ class Source:
                 yield items
             case ast.Tuple(elts=targets) as unpacking:
                 assigned = getattr(self._parents[unpacking], "value", None)
-                yield from _select_item(assigned, targets.index(target))
+                for value in self._list_unpacked_values(assigned):
+                    yield from _select_item(value, targets.index(target))
+
+    def _list_unpacked_values(self, assigned: ast.AST | None) -> Iterator[ast.AST | None]:
+        """Yields the expression itself, or for a call, what the function returns."""
+        if not isinstance(assigned, ast.Call):
+            yield assigned
+            return
+        for function in self.find_definitions(assigned.func):
+            yield from _list_results(function)
 
 
 @cache
