@@ -67,6 +67,8 @@ _GUARDED: Final = {
     *((kind.group, kind.resource) for kind in DATA_OWNERS),
 }
 """No other kind owns a PVC in this cluster."""
+_GROUNDS_IN_OLD_OBJECT: Final = {Reason.AUDIT: "audit", Reason.EXCEPTED: "excepted"}
+"""A change to an environment is decided by the rules in `oldObject`, which the fuzzer can change."""
 _ALARM: Final = ErrorLogCollector()
 logging.getLogger("countersign").addHandler(_ALARM)
 logging.getLogger("countersign").propagate = False
@@ -122,6 +124,9 @@ def _may(asked: Mapping[str, Any], answer: AdmissionAnswer) -> bool:
             and genuine
             and (spec.get("reviewer"), username) == ("bob", "bob@example.com")
         )
+    if kind == (GROUP, "protectedenvironments") and answer.reason in _GROUNDS_IN_OLD_OBJECT:
+        grounds = Oracle(STORY.world).grounds(_build_request_from_json(asked), STORY.world.now)
+        return _GROUNDS_IN_OLD_OBJECT[answer.reason] in grounds
     if answer.reason is not Reason.NOT_HELD:
         return False
     if kind[0] == GROUP:
