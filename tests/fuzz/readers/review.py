@@ -21,7 +21,7 @@ from countersign.http.admission_review import (
     encode_admission_response,
 )
 from tests.fuzz.asking import ErrorLogCollector
-from tests.fuzz.documents import BUILTIN
+from tests.fuzz.documents import BUILTIN, identify, is_exempt
 from tests.fuzz.oracle import Oracle
 from tests.fuzz.readers import Finding
 from tests.support.kinds import GROUP
@@ -67,8 +67,6 @@ _GUARDED: Final = {
     *((kind.group, kind.resource) for kind in DATA_OWNERS),
 }
 """No other kind owns a PVC in this cluster."""
-_GROUNDS_IN_OLD_OBJECT: Final = {Reason.AUDIT: "audit", Reason.EXCEPTED: "excepted"}
-"""A change to an environment is decided by the rules in `oldObject`, which the fuzzer can change."""
 _ALARM: Final = ErrorLogCollector()
 logging.getLogger("countersign").addHandler(_ALARM)
 logging.getLogger("countersign").propagate = False
@@ -124,9 +122,11 @@ def _may(asked: Mapping[str, Any], answer: AdmissionAnswer) -> bool:
             and genuine
             and (spec.get("reviewer"), username) == ("bob", "bob@example.com")
         )
-    if kind == (GROUP, "protectedenvironments") and answer.reason in _GROUNDS_IN_OLD_OBJECT:
-        grounds = Oracle(STORY.world).grounds(_build_request_from_json(asked), STORY.world.now)
-        return _GROUNDS_IN_OLD_OBJECT[answer.reason] in grounds
+    if kind == (GROUP, "protectedenvironments") and answer.reason in (
+        Reason.AUDIT,
+        Reason.EXCEPTED,
+    ):
+        return _may_by_old_rules(_build_request_from_json(asked), answer.reason)
     if answer.reason is not Reason.NOT_HELD:
         return False
     if kind[0] == GROUP:
@@ -138,6 +138,27 @@ def _may(asked: Mapping[str, Any], answer: AdmissionAnswer) -> bool:
     return operation in ("DELETE", "UPDATE") and (
         username in BUILTIN or home == "kube-system" or kind not in _GUARDED
     )
+
+
+def _may_by_old_rules(request: Request, reason: Reason) -> bool:
+    """A change to an environment is decided by the rules in `oldObject`, which the fuzzer can change.
+
+    Two updates are not: lifting a lockdown, and changing who is exempt in `default`.
+    """
+    old = request.old_object or {}
+    who = identify(request.user, STORY.world.list_objects("agentidentities"))
+    if who.is_agent or request.operation not in (Operation.DELETE, Operation.UPDATE):
+        return False
+    if request.operation is Operation.UPDATE:
+        before = old["spec"]
+        after = request.object["spec"]
+        if after.get("lockdownLifted") not in (None, "", before.get("lockdownLifted")):
+            return False
+        if request.name == "default" and after.get("except") != before.get("except"):
+            return False
+    if reason is Reason.AUDIT:
+        return _get_string_at(old, "spec", "mode") == "Audit"
+    return is_exempt(old, who)
 
 
 def _build_request_from_json(asked: Mapping[str, Any]) -> Request:
