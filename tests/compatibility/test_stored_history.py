@@ -11,6 +11,7 @@ from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.live import Absent, Present
 from countersign.features.undo.cli.read.records import list_deletion_records
 from countersign.features.undo.cli.select.deletions import load_changes_of_record
 from countersign.features.undo.history.entry import LABEL_FINISHED, parse_history_entry
@@ -50,7 +51,7 @@ def test_deletion_recorded_by_a_released_version_is_fully_restored(commit, monke
     [record] = list_deletion_records(cluster)
     reader = HistoryReader(cluster)
     changes = load_changes_of_record(reader, reader.read(EVERYTHING), record)
-    steps = plan_undo(changes, {each.entry.place: {} for each in changes})
+    steps = plan_undo(changes, {each.entry.place: Absent() for each in changes})
     assert {(each.action, *each.obstacles) for each in steps} == {(UndoAction.RESTORE,)}
     made = {each.place.name: build_restore_manifest(each.place, each.wanted) for each in steps}
     assert made[record.display_name]["kind"] == "Namespace"
@@ -71,7 +72,7 @@ def test_undo_reverts_updates_and_creations_recorded_by_an_earlier_release(monke
     changes = reader.load_changes(
         history, [entry for entry in entries if entry.operation != "DELETE"], entries
     )
-    places = {each.entry.place: live[each.entry.place.name] for each in changes}
+    places = {each.entry.place: Present(live[each.entry.place.name]) for each in changes}
     steps = {each.place.name: each for each in plan_undo(changes, places, created=True)}
     assert (steps["new"].action, steps["settings"].wanted["data"]) == (
         UndoAction.DELETE,

@@ -182,7 +182,7 @@ def _assess_against_cluster(
     among the selected `entries`, and not among the `changes`.
     """
     live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
-    steps = plan_undo(changes, live.found, live.errors)
+    steps = plan_undo(changes, live)
     by_object = {group[-1].entry.place: group for group in group_changes_by_object(changes)}
     assessed = []
     for step in steps:

@@ -17,6 +17,7 @@ from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     list_retained_volumes,
     read_live_objects,
+    select_present,
     try_reading_live_objects,
 )
 from countersign.features.undo.cli.read.records import (
@@ -35,7 +36,7 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
     cluster = context.cluster
     places = [each.entry.place for each in record.unpack_claims()]
     if record.target.qualified_resource == CLAIMS and record.kind is not RecordKind.RELEASED:
-        for place, claim in read_live_objects(cluster, places).items():
+        for place, claim in select_present(read_live_objects(cluster, places)).items():
             if is_terminating(claim) and (pods := list_blocking_pods(cluster, place)):
                 raise CountersignError(
                     f"PVC {place.namespaced_name} is terminating, but pod {pods[0]} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
@@ -45,7 +46,7 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
     def list_remains() -> list[JsonObject]:
         found = read_targets(cluster, [record])
         found += get_existing_objects(cluster, "namespaces", record.namespaces)
-        found += filter(None, read_live_objects(cluster, places).values())
+        found += select_present(read_live_objects(cluster, places)).values()
         # The garbage collector is about to delete a PVC whose owner is gone.
         gone = {record.target_uid} - set(map(get_uid, found))
         return [each for each in found if is_terminating(each) or gone & get_owner_uids(each)]
@@ -67,7 +68,7 @@ def wait_for_entries(
 
     def is_complete() -> bool:
         places = [entry.place for entry in entries if entry.uid in remains]
-        live = filter(None, try_reading_live_objects(context.cluster, places).found.values())
+        live = select_present(try_reading_live_objects(context.cluster, places)).values()
         ending = [found for found in live if is_terminating(found) and get_uid(found) in remains]
         remains.clear()
         remains.update({get_uid(found): found for found in ending})

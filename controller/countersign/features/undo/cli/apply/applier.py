@@ -34,11 +34,17 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.read.live import is_deleted, read_live_objects
+from countersign.features.undo.cli.read.live import (
+    Present,
+    is_alive,
+    is_deleted,
+    read_live_objects,
+    select_present,
+)
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
-from countersign.kube.document import get_mapping, get_name, get_uid, is_terminating
+from countersign.kube.document import get_mapping, get_uid
 from countersign.kube.errors import CountersignError
 
 _STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctrl-C again.\n"
@@ -159,7 +165,7 @@ def _create_namespaces(
     absent, are terminating, or cannot be read.
     """
     found = read_live_objects(context.cluster, plan.namespaces)
-    missing = [place for place in found if not found[place]]
+    missing = [place for place in found if not isinstance(found[place], Present)]
     planned = {step.place: step for step in steps}
     creations = []
     for place in missing:
@@ -174,9 +180,9 @@ def _create_namespaces(
         if is_deleted(found[step.place]):
             writer.fail(step, StepCause.DELETED_AGAIN.of())
     uids = {}
-    for namespace in found.values():
-        if namespace and not is_terminating(namespace):
-            uids[get_name(namespace)] = get_uid(namespace)
+    for place, namespace in found.items():
+        if is_alive(namespace):
+            uids[place.name] = get_uid(namespace.document)
     return uids
 
 
@@ -240,7 +246,7 @@ def _wait_for_quotas(context: Context, steps: Sequence[UndoStep]) -> None:
     quotas = [each.place for each in steps if each.place.qualified_resource == "resourcequotas"]
 
     def are_in_force() -> bool:
-        found = read_live_objects(context.cluster, quotas).values()
+        found = select_present(read_live_objects(context.cluster, quotas)).values()
         limiting = (each for each in found if get_mapping(each, "spec", "hard"))
         return all(get_mapping(each, "status", "hard") for each in limiting)
 

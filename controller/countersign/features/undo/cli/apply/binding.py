@@ -21,11 +21,14 @@ from countersign.features.undo.cli.plan.volumes import (
 from countersign.features.undo.cli.read.claims import get_volume_name, is_bound
 from countersign.features.undo.cli.read.live import (
     VOLUMES,
+    Live,
+    LiveObjects,
+    Present,
     is_deleted,
     read_live_objects,
     read_volumes,
+    select_present,
 )
-from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_string, get_uid
 
 
@@ -114,13 +117,13 @@ def restore_claims(
     remedy = f"Check that Countersign's operator is running: kubectl -n {context.records[0].own_namespace} get pods. Then run the same command again to continue."
     wait = partial(wait_until, context.terminal, timeout_advice=remedy)
 
-    def read_claims() -> Mapping[ObjectLocation, JsonObject | None]:
+    def read_claims() -> LiveObjects:
         return read_live_objects(cluster, (each.place for each in writer.drop_failed(claims)))
 
     def list_held_volumes() -> list[JsonObject]:
         """Returns the old volumes whose claimRef still points to a deleted PVC."""
         found = read_volumes(cluster, (get_volume_name(each.wanted) for each in claims)).values()
-        free = {"", *map(get_uid, read_claims().values())}
+        free = {"", *map(get_uid, select_present(read_claims()).values())}
         return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]
 
     # The operator would mistake a volume that is still Bound for one that is already restored.
@@ -131,13 +134,18 @@ def restore_claims(
     wait(lambda: not list_held_volumes(), "the operator has made the volumes available")
     writer.apply([each for each in claims if each.action is not UndoAction.BIND])
     wait(
-        lambda: all(is_bound(each) or is_deleted(each) for each in read_claims().values()),
+        lambda: all(map(_is_bound_or_deleted, read_claims().values())),
         "all PVCs are bound to their original volumes",
     )
-    bound = read_claims()
+    live = read_claims()
+    bound = select_present(live)
     for claim in writer.drop_failed(claims):
-        if is_deleted(bound[claim.place]):
+        if is_deleted(live[claim.place]):
             writer.fail(claim, StepCause.DELETED_AGAIN.of())
-        elif get_volume_name(bound[claim.place]) != get_volume_name(claim.wanted):
+        elif get_volume_name(bound.get(claim.place)) != get_volume_name(claim.wanted):
             # A controller has created the PVC first.
             writer.fail(claim, StepCause.BOUND_ELSEWHERE.of())
+
+
+def _is_bound_or_deleted(claim: Live) -> bool:
+    return is_deleted(claim) or (isinstance(claim, Present) and is_bound(claim.document))

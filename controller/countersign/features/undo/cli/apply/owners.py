@@ -82,6 +82,8 @@ class Owners:
             try:
                 self._read[key] = read_owner(self._context.cluster, namespace, reference)
             except KubectlError as error:
+                if not error.is_forbidden:
+                    raise
                 self._read[key] = {}
                 warning = f"Warning: the owner {key[1]} {key[2]} cannot be read, so its objects are restored without it: {error}"
                 self._context.terminal.print_line(style_yellow(warning))

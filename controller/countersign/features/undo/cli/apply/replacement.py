@@ -19,7 +19,11 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import find_claims_lost_by_replacing
 from countersign.features.undo.cli.read.dependents import read_dependents
-from countersign.features.undo.cli.read.live import get_object_or_empty, read_live_objects
+from countersign.features.undo.cli.read.live import (
+    get_object_or_empty,
+    read_live_objects,
+    select_present,
+)
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.kube.document import get_uid
 
@@ -56,9 +60,9 @@ class Replacements:
             self._try_creation(step)
             if denial := explain_denied_pods(self._cluster, step.take(UndoAction.REPLACE)):
                 raise UnsafeReplacementError(step, denial)
-        live = read_live_objects(self._cluster, (step.place for step in steps))
+        live = select_present(read_live_objects(self._cluster, (step.place for step in steps)))
         doomed = [
-            step._replace(action=UndoAction.DELETE, live=live[step.place] or step.live)
+            step._replace(action=UndoAction.DELETE, live=live.get(step.place, step.live))
             for step in steps
         ]
         dependents = self._list_dependents(doomed)

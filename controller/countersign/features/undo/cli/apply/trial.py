@@ -32,7 +32,10 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import list_replaced_with_claims
-from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
+from countersign.features.undo.cli.read.live import (
+    is_deleted,
+    read_live_objects,
+)
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import get_string
@@ -63,7 +66,7 @@ class _Trial:
         self.untried: set[ObjectLocation] = set()
 
     def run(self) -> None:
-        namespaces = try_reading_live_objects(self._cluster, self._plan.namespaces).found
+        namespaces = read_live_objects(self._cluster, self._plan.namespaces)
         absent = {place.name for place, found in namespaces.items() if is_deleted(found)}
         replaced = list_replaced_with_claims(self._plan.steps)
         self._try_replacement(replaced)

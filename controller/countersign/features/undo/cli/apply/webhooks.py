@@ -8,7 +8,7 @@ only once their webhook configuration exists. So the order is:
 3. the other steps. They wait until the webhook answers, if it intercepts any of them.
 """
 
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -24,7 +24,15 @@ from countersign.features.undo.cli.plan.needs import get_resulting_object
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
-from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
+from countersign.features.undo.cli.read.live import (
+    LiveObjects,
+    Present,
+    Unreadable,
+    is_deleted,
+    is_server_error,
+    select_present,
+    try_reading_live_objects,
+)
 from countersign.features.undo.cli.verify.rollouts import WORKLOADS, lacks_pods
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
@@ -83,17 +91,18 @@ def find_missing_backend(
     for place, service in _read_services(cluster, [webhook]).items():
         if is_deleted(service) and not coming.get(place):
             return StepCause.NO_SERVICE.of(place.display_name)
-        workloads = _list_selected_workloads(plan, place, service or coming.get(place, {}))
+        if is_server_error(service):
+            return StepCause.DEPENDS_ON_UNREAD.of(place.display_name)
+        document = service.document if isinstance(service, Present) else coming.get(place, {})
+        workloads = _list_selected_workloads(plan, place, document)
         if absent := [workload for workload in workloads if workload in failed]:
             return StepCause.NO_PODS.of(_name_all(absent))
     return None
 
 
-def _read_services(
-    cluster: KubectlClient, webhooks: Sequence[UndoStep]
-) -> Mapping[ObjectLocation, JsonObject | None]:
+def _read_services(cluster: KubectlClient, webhooks: Sequence[UndoStep]) -> LiveObjects:
     callbacks = list_restored_callbacks(step for step in webhooks if step.recreates)
-    return try_reading_live_objects(cluster, (callback.service for callback in callbacks)).found
+    return try_reading_live_objects(cluster, (callback.service for callback in callbacks))
 
 
 def wait_for_backends(
@@ -101,13 +110,14 @@ def wait_for_backends(
 ) -> None:
     """Waits until the pods of the webhooks exist. Fails those that would have no Service or pod."""
     without_pods: set[ObjectLocation] = set()
-    for place, service in _read_services(context.cluster, webhooks).items():
-        without_pods |= _list_selected_workloads(plan, place, service or {})
+    for place, service in select_present(_read_services(context.cluster, webhooks)).items():
+        without_pods |= _list_selected_workloads(plan, place, service)
     without_pods -= writer.failed.keys()
 
     def have_pods() -> bool:
-        for place, live in try_reading_live_objects(context.cluster, without_pods).found.items():
-            if live is None or (live and not lacks_pods(live)):
+        for place, live in try_reading_live_objects(context.cluster, without_pods).items():
+            is_hidden = isinstance(live, Unreadable) and live.is_denied
+            if is_hidden or (isinstance(live, Present) and not lacks_pods(live.document)):
                 without_pods.remove(place)
         return not without_pods
 
@@ -122,7 +132,7 @@ def wait_for_backends(
 def _list_selected_workloads(
     steps: Sequence[UndoStep], place: ObjectLocation, service: JsonObject
 ) -> set[ObjectLocation]:
-    """The workloads of the plan whose pods the Service selects."""
+    """The workloads of the plan whose pods the Service selects, or may select."""
     selector = get_string_map(service, "spec", "selector")
     selected = set()
     for step in steps:
@@ -132,7 +142,7 @@ def _list_selected_workloads(
         ):
             continue
         labels = get_string_map(step.wanted or step.live, "spec", "template", "metadata", "labels")
-        if selector and selector.items() <= labels.items():
+        if selector and (step.has_read_failed or selector.items() <= labels.items()):
             selected.add(step.place)
     return selected
 

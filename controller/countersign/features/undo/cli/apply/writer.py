@@ -41,8 +41,9 @@ from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
 from countersign.features.undo.cli.read.live import (
+    Present,
     get_object_or_empty,
-    is_deleted,
+    is_server_error,
     try_reading_live_objects,
 )
 from countersign.features.undo.history.entry import (
@@ -138,11 +139,11 @@ class Writer:
         stuck = {each.place: each.live for each in steps if each.place in ending}
 
         def are_gone() -> bool:
-            found = try_reading_live_objects(self._cluster, stuck).found
-            stuck.clear()
-            stuck.update(
-                {place: each for place, each in found.items() if each and is_terminating(each)}
-            )
+            for place, found in try_reading_live_objects(self._cluster, stuck).items():
+                if isinstance(found, Present) and is_terminating(found.document):
+                    stuck[place] = found.document
+                elif not is_server_error(found):
+                    del stuck[place]
             return not stuck
 
         names = format_truncated_list(sorted(each.display_name for each in ending), 5)
@@ -227,7 +228,7 @@ class Writer:
     def _note(self, place: ObjectLocation, live: JsonObject) -> None:
         """Remembers that `live` has this name now. An empty `live` means that nothing has."""
         self._owners.note(place, live)
-        if not is_deleted(live):
+        if live and not is_terminating(live):
             self.replacements.missing.pop(place, None)
 
     def _plan_again(self, step: UndoStep, attempts: int) -> None:

@@ -15,7 +15,7 @@ from countersign.features.undo.cli.read.cascades import is_by_controller, is_hou
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.hooks import find_finished_hooks
-from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
+from countersign.features.undo.cli.read.live import is_alive, try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry
@@ -43,15 +43,15 @@ def list_open_roots(
     open_entries = _find_open_cascades(history, cascades, records)
     for hook in find_finished_hooks(reader, history, list(open_entries)):
         del open_entries[hook]
-    live = try_reading_live_objects(cluster, (root.place for root in open_entries)).found
+    live = try_reading_live_objects(cluster, (root.place for root in open_entries))
     absent = []
     recreated = []
     maybe_replaced = []
     for root, entries in open_entries.items():
         found = live[root.place]
-        if not found or is_deleted(found):
+        if not is_alive(found):
             absent.append(root)
-        elif get_uid(found) != root.uid:  # With the same UID, the deletion never took place.
+        elif get_uid(found.document) != root.uid:  # Otherwise the deletion never took place.
             recreated.append(root)
             maybe_replaced += entries
     replaced = _find_replaced(cluster, reader, history, maybe_replaced)
@@ -92,14 +92,14 @@ def _find_replaced(
     Either a controller has replaced the object as a routine, or `undo` would find nothing to do to
     the newer one.
     """
-    live = try_reading_live_objects(cluster, (entry.place for entry in entries)).found
+    live = try_reading_live_objects(cluster, (entry.place for entry in entries))
     replaced = set()
     doubtful = []
     for entry in entries:
         found = live[entry.place]
-        if not found or is_deleted(found):
+        if not is_alive(found):
             continue
-        if _is_routine_recreation(entry, found):
+        if _is_routine_recreation(entry, found.document):
             replaced.add(entry)
         else:
             doubtful.append(entry)

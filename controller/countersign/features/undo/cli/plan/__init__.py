@@ -13,7 +13,8 @@ step. A plan comes about in four parts:
    in memory, and `compare.py` compares the result with the live object. `unrestored.py` sets aside
    the copies that the step cannot restore too. `volumes.py` has the rules for PVCs, and `helm.py`
    those for Helm's revisions, which `helm_storage.py` parses.
-3. `finalizers.py`, `relink.py` and `autoscalers.py` correct the actions for the whole plan.
+3. `relink.py`, `autoscalers.py`, `unreadable.py` and `finalizers.py` correct the actions for the
+   whole plan.
 4. `consent.py` asks the user, and skips the steps that they decline. `privileges.py` and
    `grants.py` find the steps that could give somebody more permissions, which need a question of
    their own.

@@ -1,8 +1,9 @@
 """Finds the needs (needs.py) that neither the cluster nor a plan meets. It writes nothing."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from types import MappingProxyType
 from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
@@ -25,6 +26,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.backends import SERVICE_LABEL, SLICES
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
+    Unreadable,
     is_deleted,
     list_all_pages,
     try_reading_live_objects,
@@ -32,18 +34,23 @@ from countersign.features.undo.cli.read.live import (
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.features.undo.history.validation import is_valid_place
-from countersign.kube.document import JsonObject, get_name, get_string
+from countersign.kube.document import JsonObject, get_name, get_string, is_terminating
 
 
 class UnmetNeeds(NamedTuple):
     absent: Sequence[Need] = ()
-    unreadable: Sequence[Need] = ()
+    unreadable: Mapping[Need, Unreadable] = MappingProxyType({})
     unchecked: Sequence[ObjectLocation] = ()
     """The Helm revisions whose manifests exceed the limits, or cannot be parsed in full."""
     unstored: Sequence[str] = ()
     """The releases that restored objects name, and of which no revision was found."""
     present: Sequence[Need] = ()
     """The needs that the cluster meets."""
+
+    @property
+    def failed(self) -> list[Need]:
+        """The needs that a server's error hides."""
+        return [need for need, found in self.unreadable.items() if not found.is_denied]
 
     @property
     def is_anything_missing(self) -> bool:
@@ -67,15 +74,15 @@ def find_unmet_needs(
         for step in steps
         if parse_revision_name(step.place)[1]
     ]
-    unreadable = []
+    unreadable = {}
     unstored = []
     for release, members in _group_members(steps, start).items():
         try:
             latest = read_latest_revisions(cluster, release)
-        except KubectlError:
+        except KubectlError as error:
             namespace, _, name = release.partition("/")
             place = ObjectLocation("", "v1", "secrets", namespace, f"sh.helm.release.v1.{name}.*")
-            unreadable.append(Need(place, members[0], Relation.RELEASE))
+            unreadable[Need(place, members[0], Relation.RELEASE)] = Unreadable(error)
             continue
         if not latest:
             unstored.append(release)
@@ -85,7 +92,7 @@ def find_unmet_needs(
         revisions += latest
     unmet = check_needs(cluster, _excuse_dropped_objects(needs, revisions, kinds), steps)
     return unmet._replace(
-        unreadable=[*unmet.unreadable, *unreadable],
+        unreadable={**unmet.unreadable, **unreadable},
         unchecked=sorted({revision[0] for revision in revisions if _is_unchecked(*revision)}),
         unstored=unstored,
     )
@@ -175,18 +182,19 @@ def check_needs(
     for step in steps:
         if step.action is UndoAction.DELETE:
             deleted.add(step.place.display_name)
-        elif step.writes or step.obstacles or not is_deleted(step.live):
+        elif step.writes or step.obstacles or (step.live and not is_terminating(step.live)):
             settled.add(step.place.display_name)
     needs = [need for need in needs if need.place.display_name not in settled]
-    found = try_reading_live_objects(cluster, {need.place for need in needs}).found
+    live = try_reading_live_objects(cluster, {need.place for need in needs})
     absent = []
-    unreadable = []
+    unreadable = {}
     present = []
     for need in needs:
-        if need.place.display_name in deleted or is_deleted(found[need.place]):
+        found = live[need.place]
+        if need.place.display_name in deleted or is_deleted(found):
             absent.append(need)
-        elif found[need.place] is None:
-            unreadable.append(need)
+        elif isinstance(found, Unreadable):
+            unreadable[need] = found
         else:
             present.append(need)
     return _accept_slices(cluster, UnmetNeeds(absent, unreadable, present=present), steps)
@@ -205,24 +213,24 @@ def _accept_slices(
     for step in steps:
         if step.writes and step.place.qualified_resource == SLICES.qualified_resource:
             sliced.add((step.place.namespace, get_sliced_service(step.wanted)))
-    unknown = set()
+    unknown = {}
     for namespace in {need.place.namespace for need in needs}:
         try:
             for found in list_all_pages(
                 cluster, SLICES._replace(namespace=namespace).collection_path
             ):
                 sliced.add((namespace, get_sliced_service(found)))
-        except KubectlError:
-            unknown.add(namespace)
+        except KubectlError as error:
+            unknown[namespace] = Unreadable(error)
     absent = []
-    unreadable = list(unmet.unreadable)
+    unreadable = dict(unmet.unreadable)
     for need in unmet.absent:
         if need not in needs:
             absent.append(need)
         elif (need.place.namespace, need.place.name) in sliced:
             continue
         elif need.place.namespace in unknown:
-            unreadable.append(need)
+            unreadable[need] = unknown[need.place.namespace]
         else:
             absent.append(need)
     return unmet._replace(absent=absent, unreadable=unreadable)

@@ -22,7 +22,7 @@ from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.cli.read.history import build_scope
-from countersign.features.undo.cli.read.live import read_live_objects
+from countersign.features.undo.cli.read.live import Present, read_live_objects
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import CREATE, ObjectLocation
 from countersign.kube.document import JsonObject, get_mapping, get_name, get_string, get_uid
@@ -111,10 +111,10 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
     for step in plan.steps:
         by_namespace[step.place.effective_namespace].append(step)
     declined = {}
-    for place, namespace in read_live_objects(context.cluster, plan.namespaces).items():
+    for place, found in read_live_objects(context.cluster, plan.namespaces).items():
         steps = by_namespace[place.name]
-        if namespace and get_uid(namespace) not in begun:
-            for step in _confirm_recreated_namespace(context, plan, steps, namespace):
+        if isinstance(found, Present) and get_uid(found.document) not in begun:
+            for step in _confirm_recreated_namespace(context, plan, steps, found.document):
                 declined[step.place] = step.skip(StepCause.NAMESPACE_RECREATED.of())
         else:
             for step in _confirm_mixed_namespaces(context, plan, steps, begun):

@@ -11,7 +11,7 @@ from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, load_cascades
 from countersign.features.undo.cli.read.claims import mounts_claim
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import Present, try_reading_live_objects
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -138,8 +138,8 @@ def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
     live = try_reading_live_objects(context.cluster, {item.place for item in missing} - known)
     lost = [
         UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[StepCause.NO_COPY.of()])
-        for place, found in live.found.items()
-        if not found
+        for place, found in live.items()
+        if not isinstance(found, Present)
     ]
     return draft._replace(steps=[*draft.steps, *lost])
 

@@ -43,7 +43,7 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
     cluster = context.cluster
     options = context.options
     live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
-    steps = plan_undo(changes, *live, created=options.created, replace=options.replace)
+    steps = plan_undo(changes, live, created=options.created, replace=options.replace)
     steps = list(map(identify_release, steps))
     new_revisions = {step.release: step for step in select_new_revisions(steps)}
     for release, revision in new_revisions.items():
@@ -59,13 +59,14 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
 
 
 def plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
-    """Plans steps only for the objects that are absent."""
-    return [step for step in plan_steps(context, changes) if step.action is UndoAction.RESTORE]
+    """Plans steps only for the objects that are absent, or that a server's error hides."""
+    steps = plan_steps(context, changes)
+    return [step for step in steps if step.action is UndoAction.RESTORE or step.has_read_failed]
 
 
 def _list_live_revisions(cluster: KubectlClient, revision: UndoStep) -> list[JsonObject] | None:
     """Returns all revisions of the step's Helm release, or None if they cannot be read."""
-    if revision.causes & {StepCause.UNREADABLE, StepCause.READ_FAILED, StepCause.MALFORMED}:
+    if revision.unreadable or StepCause.MALFORMED in revision.causes:
         return None
     selector = f"owner=helm,name={revision.release.partition('/')[2]}"
     try:

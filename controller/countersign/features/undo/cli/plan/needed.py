@@ -48,7 +48,8 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
     widened to all absent objects, so that the verdict can name a copy from another time.
     """
     unmet = find_unmet_needs(context.cluster, draft.steps, draft.checked)
-    places = {need.place for need in unmet.absent}
+    lacking = [*unmet.absent, *unmet.failed]
+    places = {need.place for need in lacking}
     scope = build_scope(place.effective_namespace for place in places)
     draft = draft._replace(
         history=context.reader.widen(draft.history, scope),
@@ -58,7 +59,7 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
     is_excepted = context.options.is_excepted
     wanted = [
         need
-        for need in (*unmet.absent, *_select_restored(draft, unmet.present))
+        for need in (*lacking, *_select_restored(draft, unmet.present))
         if need.place.effective_namespace  # outside.py adds the cluster-scoped ones.
         and not (is_excepted(need.place) or is_excepted(need.needed_by))
     ]
@@ -101,7 +102,7 @@ def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -
     changes = [change for change in changes if change.entry.place not in planned]
     steps = list(draft.steps)
     for step in plan_steps(context, rewind_uninstalled_revisions(changes)):
-        if _is_missing_or_back(step):
+        if step.has_read_failed or _is_missing_or_back(step):
             reason = notes[step.place]
             steps.append(step._replace(notes=[reason, *step.notes]))
     return draft._replace(history=history, steps=steps)

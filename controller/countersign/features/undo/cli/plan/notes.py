@@ -105,6 +105,7 @@ class StepCause(Enum):
     )
     UNREADABLE = "you may not read it, but a cluster administrator can"
     READ_FAILED = "it cannot be read: {}"
+    DEPENDS_ON_UNREAD = "its step depends on {}, which cannot be read"
     # Helm
     NEW_IN_RELEASE = "it is new in the Helm release {}"
     NEW_IN_RELEASE_WITH_DATA = "it is new, but may hold data", "To delete it, add --created"

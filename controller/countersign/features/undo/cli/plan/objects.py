@@ -3,7 +3,7 @@
 features/undo/history/evidence.py decides which changes the API server really stored.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from countersign.features.undo.cli.plan.compare import (
@@ -19,6 +19,7 @@ from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookke
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.unrestored import find_unrestored_copies
 from countersign.features.undo.cli.read.claims import get_volume_name
+from countersign.features.undo.cli.read.live import LiveObjects, Unreadable, get_document
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,
@@ -45,35 +46,41 @@ _REQUESTED_SIZE: Final = ["spec", "resources", "requests", "storage"]
 
 def plan_undo(
     changes: Iterable[RecordedChange],
-    live: Mapping[ObjectLocation, JsonObject | None],
-    errors: Mapping[ObjectLocation, str] | None = None,
+    live: LiveObjects,
     *,
     created: bool = False,
     replace: bool = False,
 ) -> list[UndoStep]:
-    """Plan one step for each object name, the most recently changed first.
-
-    `live` has None for an object that cannot be read. `errors` says why, unless the user lacks the
-    permission.
-    """
+    """Plan one step for each object name, the most recently changed first."""
     steps = []
     groups = group_changes_by_object(changes)
     for group in sorted(groups, key=lambda each: each[-1].entry.at, reverse=True):
         place = group[-1].entry.place
         found = live[place]
-        if found is not None:
-            stored = select_changes_persisted_by_api_server(group, found)
-            if selected := [each for each in stored if each.selected]:
-                steps.append(plan_undo_step(selected, found, created=created, replace=replace))
-        elif selected := [each for each in group if each.selected and not each.is_fully_undone]:
-            why = StepCause.UNREADABLE.of()
-            if errors and place in errors:
-                why = StepCause.READ_FAILED.of(errors[place])
-            step = UndoStep(UndoAction.STAYS, place, selected, {}, {}, [why])
-            if created or selected[0].entry.operation != CREATE:
-                step = step.skip(why)
-            steps.append(step)
+        if isinstance(found, Unreadable):
+            selected = [change for change in group if change.selected]
+            if found.is_denied:  # What somebody else has undone must not fail this user's run.
+                selected = [change for change in selected if not change.is_fully_undone]
+            if selected:
+                steps.append(_plan_unreadable(place, selected, found, created=created))
+            continue
+        document = get_document(found)
+        stored = select_changes_persisted_by_api_server(group, document)
+        if selected := [change for change in stored if change.selected]:
+            steps.append(plan_undo_step(selected, document, created=created, replace=replace))
     return steps
+
+
+def _plan_unreadable(
+    place: ObjectLocation, changes: Sequence[RecordedChange], found: Unreadable, *, created: bool
+) -> UndoStep:
+    """The step fails, unless the object is new, and would have been left alone anyway."""
+    why = StepCause.UNREADABLE.of() if found.is_denied else StepCause.READ_FAILED.of(found.error)
+    step = UndoStep(UndoAction.STAYS, place, changes, {}, {}, [why], unreadable=found)
+    operations = [change.entry.operation for change in changes]
+    if created or operations[0] != CREATE or (step.has_read_failed and DELETE in operations):
+        return step.skip(why)
+    return step
 
 
 def plan_undo_step(

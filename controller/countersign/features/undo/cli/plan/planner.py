@@ -11,6 +11,7 @@ from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
 from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.plan.unreadable import skip_dependents_of_failed_reads
 from countersign.features.undo.cli.plan.volumes import refuse_replacements_that_lose_claims
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -58,6 +59,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
             steps[index] = step.skip(StepCause.ERROR.of(selection.unfinished[step.place]))
     steps = plan_links_to_owners(steps, draft.history.undone)
     steps = [excuse_autoscaled_replicas(context.cluster, step, steps) for step in steps]
+    steps = skip_dependents_of_failed_reads(steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
     records = selection.records
     if selection.kind is not SelectionKind.DELETION:

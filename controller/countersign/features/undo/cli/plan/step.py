@@ -13,6 +13,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.read.live import Unreadable, is_server_error
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
@@ -73,7 +74,7 @@ class UndoStep(NamedTuple):
     wanted: JsonObject
     """The object as it was before the changes; empty if there was none."""
     live: JsonObject
-    """The object that has the name now; empty if there is none, or if it cannot be read."""
+    """The object that has the name now; empty if there is none, or if it is `unreadable`."""
     notes: Sequence[StepNote] = ()
     obstacles: Sequence[StepNote] = ()
     """They say why the object will not be as before. Any obstacle makes `undo` exit with 1."""
@@ -95,6 +96,13 @@ class UndoStep(NamedTuple):
 
     If the user declines the privileged steps, it is skipped with them (consent.py).
     """
+    unreadable: Unreadable | None = None
+    """It is set if the live object cannot be read. Such a step never writes."""
+
+    @property
+    def has_read_failed(self) -> bool:
+        """Whether a server's error hides the live object (unreadable.py)."""
+        return is_server_error(self.unreadable)
 
     @property
     def writes(self) -> bool:

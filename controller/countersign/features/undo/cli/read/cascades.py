@@ -19,13 +19,13 @@ from countersign.features.undo.cli.read.history import (
     build_scope,
 )
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import is_alive, try_reading_live_objects
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS, RECREATED_BY_CONTROLLERS
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
-from countersign.kube.document import get_list, get_mapping, get_string, get_uid, is_terminating
+from countersign.kube.document import get_list, get_mapping, get_string, get_uid
 from countersign.kube.times import render_time
 
 LONGEST_PRUNE: Final = timedelta(minutes=5)
@@ -134,9 +134,9 @@ def load_cascades(
 def select_executed_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Leaves out the attempts that their objects have survived."""
-    live = try_reading_live_objects(cluster, (entry.place for entry in entries)).found.values()
-    alive = {get_uid(found) for found in live if found and not is_terminating(found)}
+    """Leaves out the attempts that their objects are known to have survived."""
+    live = try_reading_live_objects(cluster, (entry.place for entry in entries)).values()
+    alive = {get_uid(found.document) for found in live if is_alive(found)}
     return [entry for entry in entries if entry.uid not in alive]
 
 

@@ -6,7 +6,7 @@ from typing import Final
 from countersign.api.names import RBAC
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import select_present, try_reading_live_objects
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import JsonObject, get_string, get_string_map, get_uid
 
@@ -35,9 +35,9 @@ def find_finished_hooks(
     # These hooks are not deleted on success. One has made room for its next run if its name was
     # deleted again later, or a newer object has it.
     latest = {entry.place: entry for entry in sorted(lasting, key=lambda entry: entry.at)}
-    live = try_reading_live_objects(reader.cluster, latest).found
+    live = select_present(try_reading_live_objects(reader.cluster, latest))
     for entry in lasting:
-        if entry != latest[entry.place] or get_uid(live[entry.place]) not in ("", entry.uid):
+        if entry != latest[entry.place] or get_uid(live.get(entry.place)) not in ("", entry.uid):
             finished.add(entry)
     return finished
 

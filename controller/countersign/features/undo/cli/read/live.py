@@ -1,8 +1,12 @@
-"""Reads objects as they are now, with the caller's own permissions."""
+"""Reads objects as they are now, with the caller's own permissions.
+
+An object is `Present`, `Absent` or `Unreadable`, and a read that has failed proves nothing. So a
+server's error must never add a write, or turn the exit status 1 into 0.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, TypeAlias, TypeGuard
 from urllib.parse import urlencode
 
 from countersign.api.names import LABEL_KEPT
@@ -28,20 +32,52 @@ _NOT_SERVED: Final = "the server could not find the requested resource"
 VOLUMES: Final = ObjectLocation("", "v1", "persistentvolumes", "", "")
 
 
-class LiveObjects(NamedTuple):
-    """The objects that were read from the cluster, and the errors of the reads that failed.
-
-    `found` has each object: empty if it does not exist, and None if it cannot be read. `errors`
-    says why it cannot be read, unless the user lacks the permission.
-    """
-
-    found: Mapping[ObjectLocation, JsonObject | None]
-    errors: Mapping[ObjectLocation, str]
+# These are no tuples, so that mypy rejects `if found`, and no dataclasses, which are slow to import.
+class Present:
+    def __init__(self, document: JsonObject) -> None:
+        self.document: Final = document
 
 
-def is_deleted(found: JsonObject | None) -> bool:
-    """Whether a value of `LiveObjects.found` is known to be gone or terminating."""
-    return found is not None and (not found or is_terminating(found))
+class Absent:
+    pass
+
+
+class Unreadable:
+    """`is_denied` means that the user lacks the permission. Anything else is a server's error."""
+
+    def __init__(self, error: KubectlError) -> None:
+        self.error: Final = " ".join(str(error).split())
+        self.is_denied: Final = error.is_forbidden
+
+
+Live: TypeAlias = Present | Absent | Unreadable
+LiveObjects: TypeAlias = Mapping[ObjectLocation, Live]
+
+
+def is_deleted(found: Live) -> bool:
+    """Whether the object is known to be gone or terminating."""
+    if isinstance(found, Present):
+        return is_terminating(found.document)
+    return isinstance(found, Absent)
+
+
+def is_alive(found: Live) -> TypeGuard[Present]:
+    """Whether the object is known to exist, and is not terminating."""
+    return isinstance(found, Present) and not is_terminating(found.document)
+
+
+def is_server_error(found: Live | None) -> TypeGuard[Unreadable]:
+    return isinstance(found, Unreadable) and not found.is_denied
+
+
+def get_document(found: Present | Absent) -> JsonObject:
+    """It is empty for an absent object."""
+    return found.document if isinstance(found, Present) else {}
+
+
+def select_present(live: LiveObjects) -> dict[ObjectLocation, JsonObject]:
+    """An object that is not in the result may still exist."""
+    return {place: found.document for place, found in live.items() if isinstance(found, Present)}
 
 
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
@@ -83,17 +119,13 @@ def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> I
             return
 
 
-def read_live_objects(
-    cluster: KubectlClient, places: Iterable[ObjectLocation]
-) -> Mapping[ObjectLocation, JsonObject | None]:
-    """Returns each object: empty if it does not exist, and None if the user may not read it.
-
-    Raises KubectlError if a read fails for another reason.
-    """
+def read_live_objects(cluster: KubectlClient, places: Iterable[ObjectLocation]) -> LiveObjects:
+    """Raises KubectlError for a server's error, so only what RBAC hides is `Unreadable`."""
     live = try_reading_live_objects(cluster, places)
-    for place, error in live.errors.items():
-        raise KubectlError(f"Cannot read {place.display_name}: {error}")
-    return live.found
+    for place, found in live.items():
+        if is_server_error(found):
+            raise KubectlError(f"Cannot read {place.display_name}: {found.error}")
+    return live
 
 
 def try_reading_live_objects(
@@ -112,12 +144,10 @@ def try_reading_live_objects(
         for namespace, wanted in collections.items():
             collection = kind._replace(namespace=namespace)
             calls.append(partial(_try_reading_collection, cluster, collection, wanted))
-    found: dict[ObjectLocation, JsonObject | None] = {}
-    errors: dict[ObjectLocation, str] = {}
+    live: dict[ObjectLocation, Live] = {}
     for part in run_concurrently(*calls):
-        found |= part.found
-        errors |= part.errors
-    return LiveObjects(found, errors)
+        live |= part
+    return live
 
 
 def _try_reading_collection(
@@ -126,13 +156,9 @@ def _try_reading_collection(
     try:
         documents = _read_collection(cluster, collection, wanted)
     except KubectlError as error:
-        if error.is_forbidden:
-            return LiveObjects(dict.fromkeys(wanted), {})
-        return LiveObjects(
-            dict.fromkeys(wanted), dict.fromkeys(wanted, " ".join(str(error).split()))
-        )
-    by_name = {(get_namespace(each), get_name(each)): each for each in documents}
-    return LiveObjects({each: by_name.get((each.namespace, each.name), {}) for each in wanted}, {})
+        return dict.fromkeys(wanted, Unreadable(error))
+    by_name = {(get_namespace(found), get_name(found)): Present(found) for found in documents}
+    return {place: by_name.get((place.namespace, place.name), Absent()) for place in wanted}
 
 
 def _read_collection(

@@ -88,10 +88,12 @@ def print_next_step(terminal: Terminal, verdict: UndoVerdict) -> None:
 def _describe_other_failures(verdict: UndoVerdict) -> str:
     """Returns a sentence about the failures that no count of steps shows, or "" if there are none."""
     causes = {finding.cause for finding in verdict.failures}.difference(STEP_CAUSES)
-    if causes.difference(NEED_CAUSES):
+    if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED]):
         return ". Something stays lost (see above)"
-    if causes:
+    if causes.intersection(NEED_CAUSES):
         return ". The restored objects lack something that they need (see above)"
+    if causes:
+        return ". Something could not be checked (see above)"
     return ""
 
 

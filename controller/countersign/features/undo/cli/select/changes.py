@@ -13,7 +13,11 @@ from countersign.features.undo.cli.read.history_filter import (
     is_name_of_object,
 )
 from countersign.features.undo.cli.read.history_store import HistoryStore
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import (
+    Unreadable,
+    get_document,
+    try_reading_live_objects,
+)
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.deletions import find_approved_deletions
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
@@ -122,13 +126,16 @@ def _keep_latest_of_each_name(
 ) -> list[RecordedChange]:
     """An object's name selects only its latest stored change. An undo run's name selects all."""
     places = (change.entry.place for change in changes)
-    live = try_reading_live_objects(context.cluster, places).found
+    live = try_reading_live_objects(context.cluster, places)
     meant = set()
     for change in changes:
         if change.selected and change.entry.undo_run and change.entry.undo_run in wanted.names:
             meant.add(change.entry.name)
     for group in group_changes_by_object(changes):
-        stored = select_changes_persisted_by_api_server(group, live[group[-1].entry.place] or {})
+        found = live[group[-1].entry.place]
+        stored = group
+        if not isinstance(found, Unreadable):  # Otherwise its step reports the failed read.
+            stored = select_changes_persisted_by_api_server(group, get_document(found))
         selected = [change.entry for change in stored if change.selected]
         for name in wanted.names:
             matching = [entry.name for entry in selected if wanted.matches_name(name, entry)]

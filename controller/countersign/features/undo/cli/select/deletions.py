@@ -13,7 +13,7 @@ from countersign.features.undo.cli.read.history import (
     build_scope_of_effects,
 )
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import is_alive, try_reading_live_objects
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -149,13 +149,13 @@ def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedCh
         is_open = change.selected and not change.undone and change.entry.operation == DELETE
         if is_open and not (is_holder or would_creation_start_backup_or_job(place)):
             entries.append(change.entry)
-    found = try_reading_live_objects(cluster, (entry.place for entry in entries)).found
+    found = try_reading_live_objects(cluster, (entry.place for entry in entries))
     for entry in entries:
         live = found[entry.place]
-        if not live or is_terminating(live):
+        if not is_alive(live):
             return True
         # A copy from the record itself has no UID. A record without the key `history`, as written
         # before there was a history, has only such copies.
-        if entry.uid and entry.uid != get_uid(live):
+        if entry.uid and entry.uid != get_uid(live.document):
             return True
     return False

@@ -12,12 +12,14 @@ from countersign.features.undo.cli.read.history import (
 )
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import (
+    LiveObjects,
+    read_live_objects,
+)
 from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
 from countersign.features.undo.cli.select.disks import Disk, is_name_of_disks, list_disks
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
-from countersign.kube.document import JsonObject
 
 
 class NameFacts(NamedTuple):
@@ -27,7 +29,7 @@ class NameFacts(NamedTuple):
     """For each name, the history entries that it matches, the oldest first."""
     cascades: Cascades
     undone: Mapping[str, Sequence[str]]
-    live: Mapping[ObjectLocation, JsonObject | None]
+    live: LiveObjects
     """The objects that now have the names of the deleted ones in `entries`."""
     records: Sequence[DeletionRecord]
     """All deletion records, the newest first."""
@@ -56,7 +58,7 @@ def read_name_facts(
     deleted: set[ObjectLocation] = set()
     for matching in entries.values():
         deleted.update(entry.place for entry in matching if entry.operation == DELETE)
-    live = try_reading_live_objects(cluster, deleted).found
+    live = read_live_objects(cluster, deleted)
     related = _index_records(records)
     disks = []
     for name in map(wanted.qualify, wanted.names):

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from countersign.features.undo.cli.read.cascades import list_deleted_just_before, list_namesakes
 from countersign.features.undo.cli.read.history_filter import HistoryFilter, is_name_of_entry
+from countersign.features.undo.cli.read.live import Present, is_alive
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.advice import advise_on_namespace
 from countersign.features.undo.cli.select.deletions import (
@@ -28,7 +29,7 @@ from countersign.features.undo.cli.select.disks import (
 from countersign.features.undo.cli.select.name_facts import NameFacts
 from countersign.features.undo.history.entry import UPDATE, HistoryEntry
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import get_uid, is_terminating
+from countersign.kube.document import get_uid
 
 
 class DeletionInHistory(NamedTuple):
@@ -130,7 +131,7 @@ def _list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
         if facts.cascades.deletions.get(entry.uid) != entry:
             continue
         live = facts.live[entry.place]
-        has_survived = live and get_uid(live) == entry.uid and not is_terminating(live)
+        has_survived = is_alive(live) and get_uid(live.document) == entry.uid
         if not has_survived:
             deletions.append(entry)
     return deletions
@@ -148,7 +149,8 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
         records = find_approved_deletions(facts.records, causes)
     elif last.place.qualified_resource == "namespaces":
         causes = list_deleted_just_before(last, facts.cascades.roots)
-    return DeletionInHistory(causes, records, deletions, is_gone=not facts.live[last.place])
+    is_gone = not isinstance(facts.live[last.place], Present)
+    return DeletionInHistory(causes, records, deletions, is_gone=is_gone)
 
 
 def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:

@@ -21,11 +21,16 @@ from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
+    LiveObjects,
+    Present,
+    Unreadable,
     is_deleted,
+    is_server_error,
     read_volumes,
+    select_present,
     try_reading_live_objects,
 )
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import READ_AGAIN, FindingCause, UndoFinding
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import (
     CLAIMS,
@@ -127,7 +132,9 @@ def _compare_inventory(
     namespaces = {place.effective_namespace for place in places}
     history = context.reader.widen(plan.history, build_scope(namespaces))
     nearby = _list_deletions_near(history, namespaces, deletion.at)
-    lost = _select_lost(context, places, deletion.at, nearby, history)
+    live = try_reading_live_objects(context.cluster, places)
+    yield from _find_unreadable(owner, live)
+    lost = _select_lost(context, live, deletion.at, nearby, history)
     if lost:
         names = format_truncated_list(sorted(place.display_name for place in lost), _MAX_LISTED)
         description = (
@@ -137,6 +144,17 @@ def _compare_inventory(
         copies = [entry for entry in nearby if entry.place.display_name in lost_names]
         remedy = _advise(copies, deletion)
         yield UndoFinding(names, FindingCause.UNDEPLOYED, description, remedy, is_failure=True)
+
+
+def _find_unreadable(owner: str, live: LiveObjects) -> Iterator[UndoFinding]:
+    unread = [place.display_name for place in live if isinstance(live[place], Unreadable)]
+    if not unread:
+        return
+    names = format_truncated_list(sorted(unread), _MAX_LISTED)
+    description = f"Not checked: {owner} had deployed {names}, which cannot be read."
+    has_failed = any(map(is_server_error, live.values()))
+    remedy = READ_AGAIN if has_failed else "Ask a cluster administrator to check that they exist."
+    yield UndoFinding(names, FindingCause.READ_FAILED, description, remedy, is_failure=has_failed)
 
 
 def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocation] | None:
@@ -171,22 +189,22 @@ def _lasts(context: Context, place: ObjectLocation) -> bool:
 
 def _select_lost(
     context: Context,
-    places: Sequence[ObjectLocation],
+    live: LiveObjects,
     deleted_at: datetime,
     nearby: Sequence[HistoryEntry],
     history: History,
 ) -> list[ObjectLocation]:
     """Returns the absent objects, and the PVCs and namespaces whose names new, empty ones have."""
-    live = try_reading_live_objects(context.cluster, places).found
+    present = select_present(live)
     restored = {entry.place.display_name for entry in nearby if entry.name in history.undone}
-    claims = [live[place] for place in places if place.qualified_resource == CLAIMS]
+    claims = [present[place] for place in present if place.qualified_resource == CLAIMS]
     volumes = read_volumes(context.cluster, map(get_volume_name, claims))
     lost = []
     for place, found in live.items():
         if is_deleted(found):
             lost.append(place)
-        elif found and place.qualified_resource in (CLAIMS, "namespaces"):
-            holder = volumes.get(get_volume_name(found), found)
+        elif isinstance(found, Present) and place.qualified_resource in (CLAIMS, "namespaces"):
+            holder = volumes.get(get_volume_name(found.document), found.document)
             if not (place.display_name in restored or _existed_at(holder, deleted_at)):
                 lost.append(place)
     return lost

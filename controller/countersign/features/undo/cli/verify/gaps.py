@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.contents import (
 )
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
-from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.live import select_present, try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
@@ -49,7 +49,7 @@ def find_successors_without_copies(
     planned = {step.place for step in plan.steps}
     uncopied = list_objects_without_copies(selection.records, plan.changes)
     uids = {item.place: item.uid for item in uncopied if item.place not in planned}
-    for place, live in sorted(try_reading_live_objects(cluster, uids).found.items()):
+    for place, live in sorted(select_present(try_reading_live_objects(cluster, uids)).items()):
         if get_uid(live) not in ("", uids[place]):
             yield UndoFinding(
                 place.display_name,

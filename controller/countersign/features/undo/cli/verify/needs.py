@@ -15,7 +15,7 @@ from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import build_scope
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import READ_AGAIN, FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.words import format_truncated_list
@@ -47,7 +47,7 @@ def verify_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeed
             break
         time.sleep(_POLL_SECONDS)
         again = check_needs(cluster, unmet.absent, ())
-        unreadable = [*unmet.unreadable, *again.unreadable]
+        unreadable = {**unmet.unreadable, **again.unreadable}
         unmet = unmet._replace(absent=again.absent, unreadable=unreadable)
     return unmet
 
@@ -59,6 +59,7 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
     return [
         *_explain_releases(of_releases),
         *_explain_objects(context, plan, others),
+        *_explain_failed_reads(unmet),
         *_explain_unchecked(unmet),
     ]
 
@@ -142,9 +143,26 @@ def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[
     return remedies
 
 
+def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
+    by_error: defaultdict[str, list[Need]] = defaultdict(list)
+    for need in unmet.failed:
+        by_error[unmet.unreadable[need].error].append(need)
+    for error, needs in by_error.items():
+        unread = sorted({need.place.display_name for need in needs})
+        names = format_truncated_list(unread, _MAX_LISTED)
+        yield UndoFinding(
+            names,
+            FindingCause.READ_FAILED,
+            f"The restored objects need {names}, which cannot be read: {error.removesuffix('.')}.",
+            READ_AGAIN,
+            is_failure=any(need.is_required for need in needs),
+        )
+
+
 def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
+    denied = [need for need, found in unmet.unreadable.items() if found.is_denied]
     # Most people may not read a ClusterRole, and most bindings name a built-in one.
-    needs = [need for need in unmet.unreadable if need.relation is not Relation.ROLE]
+    needs = [need for need in denied if need.relation is not Relation.ROLE]
     if unreadable := sorted({need.place.display_name for need in needs}):
         names = format_truncated_list(unreadable, _MAX_LISTED)
         yield UndoFinding(

@@ -148,7 +148,7 @@ def _select_absent(
     context: Context, plan: Plan, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
     """Returns the deletions whose objects are gone or terminating, except finished hooks."""
-    found = try_reading_live_objects(context.cluster, (entry.place for entry in entries)).found
+    found = try_reading_live_objects(context.cluster, (entry.place for entry in entries))
     absent = [entry for entry in entries if is_deleted(found[entry.place])]
     hooks = find_finished_hooks(context.reader, plan.history, absent)
     return [entry for entry in absent if entry not in hooks]
@@ -166,5 +166,5 @@ def _list_other_losses(context: Context, plan: Plan, record: DeletionRecord) -> 
     entries = [entry for entry in own if entry.place in deleted]
     changes = context.reader.load_changes(plan.history, entries, evidence)
     live = try_reading_live_objects(context.cluster, (change.entry.place for change in changes))
-    steps = plan_undo(changes, live.found)
+    steps = plan_undo(changes, live)
     return sorted(step.place.display_name for step in steps if step.action is UndoAction.RESTORE)

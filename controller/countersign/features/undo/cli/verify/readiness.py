@@ -16,7 +16,10 @@ from countersign.features.undo.cli.plan.needs import list_needs
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import (
-    is_deleted,
+    Present,
+    Unreadable,
+    is_alive,
+    is_server_error,
     list_all_pages,
     try_reading_live_objects,
 )
@@ -110,8 +113,12 @@ def _find_needed_workloads(
             if need.place.qualified_resource in WORKLOADS:
                 needed.add(need.place)
     needed -= {step.place for step in steps}
-    found = try_reading_live_objects(cluster, needed).found
-    return [place for place, workload in found.items() if workload]
+    live = try_reading_live_objects(cluster, needed)
+    return [
+        place
+        for place, found in live.items()
+        if isinstance(found, Present) or is_server_error(found)
+    ]
 
 
 def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
@@ -181,14 +188,14 @@ def _read_unready(
 ) -> dict[ObjectLocation, _Unready]:
     live = try_reading_live_objects(cluster, workloads)
     unready = {}
-    for place, workload in live.found.items():
-        if workload is None:
-            error = live.errors.get(place, "you lack the permission")
+    for place, found in live.items():
+        if isinstance(found, Unreadable):
+            error = "you lack the permission" if found.is_denied else found.error
             unready[place] = _Unready(f"it cannot be read: {error}", {})
-        elif is_deleted(workload):
+        elif not is_alive(found):
             unready[place] = _Unready("something has deleted it again", {})
-        elif state := describe_unfinished_rollout(workload):
-            unready[place] = _Unready(state, workload)
+        elif state := describe_unfinished_rollout(found.document):
+            unready[place] = _Unready(state, found.document)
     return unready
 
 

@@ -18,12 +18,16 @@ from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import (
     LiveObjects,
+    Unreadable,
+    get_document,
+    is_alive,
     is_deleted,
+    is_server_error,
     try_reading_live_objects,
 )
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import JsonObject, get_owner_uids, get_uid, is_terminating
+from countersign.kube.document import JsonObject, get_owner_uids, get_uid
 
 
 class StepResult(NamedTuple):
@@ -72,18 +76,18 @@ def _verify_step(
     cluster: KubectlClient, step: UndoStep, live: LiveObjects, plan: Sequence[UndoStep]
 ) -> UndoStep:
     """Returns what is left to do of a written step. Its obstacles say what has not worked."""
-    found = live.found[step.place]
-    if step.place in live.errors:
-        return step.skip(StepCause.READ_FAILED.of(live.errors[step.place]))
-    if found is None:
+    found = live[step.place]
+    if is_server_error(found):
+        return step.skip(StepCause.READ_FAILED.of(found.error))
+    if isinstance(found, Unreadable):
         return step.skip(StepCause.NOT_VERIFIED.of())
     if step.action is UndoAction.DELETE:
-        if get_uid(found) == get_uid(step.live) and not is_terminating(found):
+        if is_alive(found) and get_uid(found.document) == get_uid(step.live):
             return step.skip(StepCause.STILL_EXISTS.of())
         return step.take(UndoAction.NOTHING)
     if step.recreates and is_deleted(found):
         return step.skip(StepCause.DELETED_AGAIN.of())
-    return _verify_fields(cluster, step, found, plan)
+    return _verify_fields(cluster, step, get_document(found), plan)
 
 
 def _verify_fields(

@@ -35,6 +35,8 @@ class FindingCause(Enum):
     NEED_ABSENT = auto()
     ABSENT_FROM_RELEASE = auto()
     NEED_NOT_CHECKED = auto()
+    READ_FAILED = auto()
+    """It is unknown whether a needed or deployed object exists."""
     # What a dry run leaves open (apply/trial.py)
     NOT_TRIED = auto()
     # What is left to do (judge.py, restarts.py, others.py)
@@ -51,6 +53,7 @@ class FindingCause(Enum):
 
 STEP_CAUSES: Final = (FindingCause.BLOCKED, FindingCause.WRITE_FAILED, FindingCause.NOT_UNDONE)
 NEED_CAUSES: Final = (FindingCause.NEED_ABSENT, FindingCause.ABSENT_FROM_RELEASE)
+READ_AGAIN: Final = "Run the same command again once the API server answers."
 
 
 class UndoFinding(NamedTuple):
