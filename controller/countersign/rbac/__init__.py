@@ -1,7 +1,8 @@
 """Evaluates RBAC: who may do what, and which ServiceAccounts are privileged.
 
 `objects.py` parses roles and bindings into the types of `evaluate.py`, which says what they grant.
-`cache.py` holds all of them, and `index.py` updates an index with the cache's changes.
+`aggregation.py` finds the parts of an aggregated ClusterRole.
+`cache.py` holds all roles and bindings, and `index.py` updates an index with the cache's changes.
 `access_review.py` asks the API server itself, which also knows the authorizers other than RBAC.
 
 Start with `evaluate.py` and `bypasses.py`, the table of permissions that let an agent bypass

@@ -3,6 +3,7 @@
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.history.entry import UNKNOWN_USER
 from countersign.kube.document import get_owner_uids, get_uid
+from countersign.kube.times import render_time
 from tests.features.undo.cli._deletions import attempt, delete
 from tests.features.undo.cli._history import (
     NOT_SERVED,
@@ -14,8 +15,10 @@ from tests.features.undo.cli._history import (
 from tests.features.undo.history._recorded import COLLECTOR
 
 CRD = "crd/ledgers.example.com"
+HELD = {"finalizers": ["example.com/delete-the-database"]}
 PODS = {"app": "operator"}
 SERVICE = {"service": {"namespace": "shop", "name": "operator"}}
+RULE = {"apiGroups": ["example.com"], "resources": ["ledgers"], "verbs": ["get", "update"]}
 
 
 def annotate(release="web", namespace="shop"):
@@ -85,6 +88,7 @@ class OperatorCluster(HistoryCluster):
     def install(self, *, with_helm=False):
         metadata = annotate() if with_helm else None
         account = {"kind": "ServiceAccount", "namespace": "shop", "name": "operator"}
+        pod = {"serviceAccountName": "operator"}
         documents = [
             build_definition(metadata),
             build("ServiceAccount", "operator", metadata=metadata),
@@ -93,14 +97,14 @@ class OperatorCluster(HistoryCluster):
                 "Deployment",
                 "operator",
                 metadata=metadata,
-                spec={"replicas": 1, "template": {"metadata": {"labels": PODS}}},
+                spec={"replicas": 1, "template": {"metadata": {"labels": PODS}, "spec": pod}},
             ),
             build(
                 "ClusterRole",
                 "operator",
                 "",
                 metadata=metadata,
-                rules=[{"apiGroups": ["example.com"], "verbs": ["get", "update"]}],
+                rules=[RULE],
             ),
             build(
                 "ClusterRoleBinding",
@@ -150,7 +154,7 @@ class OperatorCluster(HistoryCluster):
         name = self.record(
             "DELETE", definition, {}, by, object_count=count, objects_lost=objects_lost, **header
         )
-        ending = {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}
+        ending = {"metadata": {"deletionTimestamp": render_time(at)}}
         is_held = False
         for ledger in ledgers:
             if not objects_lost:

@@ -12,11 +12,9 @@ from countersign.features.undo.history.entry import (
 from countersign.kube.document import get_owner_uids, get_uid, is_terminating
 from tests.features.undo.cli._deletions import PRUNE, delete, list_deletions, list_rows
 from tests.features.undo.cli._history import STORE, build
-from tests.features.undo.cli._operators import CRD, OperatorCluster, build_definition
+from tests.features.undo.cli._operators import CRD, HELD, OperatorCluster, build_definition
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import NOW
-
-HELD = {"finalizers": ["example.com/delete-the-database"]}
 
 
 @pytest.fixture

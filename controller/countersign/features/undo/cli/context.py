@@ -23,6 +23,7 @@ class UndoOptions(NamedTuple):
     replace: bool = False
     privileged: bool = False
     accept_loss: bool = False
+    finish_deletions: bool = False
     without: Sequence[str] = ()
     all_deletions: bool = False
     wait: timedelta | None = None

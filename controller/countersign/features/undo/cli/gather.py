@@ -15,7 +15,9 @@ from countersign.features.undo.cli.select.arguments import select
 from countersign.features.undo.cli.select.causes import add_causes, explain_unselected_deletions
 from countersign.features.undo.cli.select.deletions import build_scope_of_records
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
 from countersign.features.undo.cli.waiting import (
+    DeletionStuckError,
     wait_for_entries,
     wait_for_record,
     wait_for_volume_records,
@@ -65,6 +67,9 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
             wait_for_record(context, record)
         except CountersignError as error:
             if selection.kind is not SelectionKind.CHANGES:
+                if isinstance(error, DeletionStuckError):
+                    stuck = explain_stuck_deletion(context, error.held)
+                    raise CountersignError(f"{stuck.description}\n{stuck.remedy}") from None
                 raise
             for entry in entries:
                 if record.target_uid in (entry.uid, entry.namespace_uid):

@@ -53,7 +53,9 @@ from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors
 from countersign.features.undo.cli.verify.judge import forecast, judge, judge_readiness
 from countersign.features.undo.cli.verify.outside import find_lost_objects_of_definitions
 from countersign.features.undo.cli.verify.steps import StepResult, verify_steps
+from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
+from countersign.features.undo.cli.waiting import wait_for_blockers
 from countersign.features.undo.history.entry import ObjectLocation
 
 
@@ -78,6 +80,11 @@ def undo_changes(
     # 3.
     terminal.set_progress("Comparing the history with the cluster ...")
     plan = build_plan(context, selection)
+    if not selection.unfinished and wait_for_blockers(context, plan):
+        # Their operator may have deleted more with them, such as their PVCs.
+        context = context._replace(records=list_deletion_records(cluster))
+        selection = selection._replace(history=context.reader.read(selection.history.scope))
+        plan = build_plan(context, selection)
     evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
     if not (plan.changes or selection.records or evicted):
         if wanted.names:
@@ -90,6 +97,8 @@ def undo_changes(
     gaps += find_successors_without_copies(cluster, selection, plan)
     gaps += find_lost_objects_of_definitions(plan)
     gaps += find_undeployed(context, plan)
+    if plan.blockers.held:
+        gaps.append(explain_stuck_deletion(context, plan.blockers.held))
     if options.dry_run:
         return _forecast_undo(context, selection, plan, gaps)
     check_permission(context, plan.records)

@@ -67,6 +67,10 @@ def _build_parser() -> argparse.ArgumentParser:
             "overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
         ),
         (
+            ["--finish-deletions"],
+            "restore an operator even if its custom resources are terminating; it then deletes them, and their data",
+        ),
+        (
             ["--dry-run"],
             "print the plan, try its writes in a dry run, and exit with 1 if the same command with --yes would fail",
         ),

@@ -3,11 +3,15 @@
 The functions raise CountersignError.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from itertools import count
+from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.dialog import wait_until
+from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
+from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.blockers import (
     explain_blocked_deletions,
     list_blocking_pods,
@@ -20,16 +24,85 @@ from countersign.features.undo.cli.read.live import (
     select_present,
     try_reading_live_objects,
 )
+from countersign.features.undo.cli.read.operators import Operators
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
     list_deletion_records,
     read_targets,
 )
+from countersign.features.undo.cli.read.terminating import (
+    HeldObject,
+    HeldObjectReader,
+    name_held_objects,
+)
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import JsonObject, get_owner_uids, get_uid, is_terminating
 from countersign.kube.errors import CountersignError
+
+_POLLS_BETWEEN_CHECKS: Final = 20  # ten seconds
+
+
+class DeletionStuckError(CountersignError):
+    def __init__(self, held: Sequence[HeldObject]) -> None:
+        super().__init__("It is part of a deletion that finalizers hold.")
+        self.held = held
+
+
+def _wait_for_deletion(
+    context: Context, list_remains: Callable[[], list[JsonObject]], what: str = "the deletion"
+) -> None:
+    """Waits up to two minutes until nothing remains.
+
+    It gives up sooner if the same objects are held at two checks, and no pod can be their operator.
+    """
+    cluster = context.cluster
+    polls = count()
+    remains: list[JsonObject] = []
+    held: list[HeldObject] = []
+
+    def is_complete() -> bool:
+        nonlocal remains, held
+        remains = list_remains()
+        if remains and next(polls) % _POLLS_BETWEEN_CHECKS == 0:
+            earlier = name_held_objects(held)
+            held = HeldObjectReader(cluster).list_behind(remains)
+            is_unchanged = held and name_held_objects(held) == earlier
+            if is_unchanged and not Operators(cluster, {}).may_all_be_finalized(held, context.now):
+                raise DeletionStuckError(held)
+        return not remains
+
+    try:
+        wait_until(
+            context.terminal,
+            is_complete,
+            f"{what} is complete",
+            "Run the same command again once it is.",
+            lambda: explain_blocked_deletions(cluster, remains),
+        )
+    except WaitTimeoutError:
+        if held:
+            raise DeletionStuckError(held) from None
+        raise
+
+
+def wait_for_blockers(context: Context, plan: Plan) -> bool:
+    """Returns True if held objects blocked the plan, and their operator has finished with them."""
+    places = {held.place for held in plan.blockers.held if held.unreadable is None}
+    if not places:
+        return False
+    places.update(step.place for step in plan.steps if StepCause.AWAITS_FINALIZERS in step.causes)
+
+    def list_remains() -> list[JsonObject]:
+        live = select_present(read_live_objects(context.cluster, places))
+        return list(filter(is_terminating, live.values()))
+
+    try:
+        _wait_for_deletion(context, list_remains)
+    except CountersignError:
+        return False
+    return True
 
 
 def wait_for_record(context: Context, record: DeletionRecord) -> None:
@@ -51,37 +124,24 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
         gone = {record.target_uid} - set(map(get_uid, found))
         return [each for each in found if is_terminating(each) or gone & get_owner_uids(each)]
 
-    wait_until(
-        context.terminal,
-        lambda: not list_remains(),
-        f"the deletion of {record.target_description} is complete",
-        "Remove what blocks the deletion, such as a finalizer. Then run the same command again.",
-        lambda: explain_blocked_deletions(cluster, list_remains()),
-    )
+    _wait_for_deletion(context, list_remains, f"the deletion of {record.target_description}")
 
 
 def wait_for_entries(
     context: Context, history: History, entries: Sequence[HistoryEntry]
 ) -> Mapping[ObjectLocation, str]:
     """Returns the objects that stay terminating, or whose namespace does, each with the error."""
-    remains: dict[str, JsonObject] = {entry.uid: {} for entry in entries}
+    remains = {entry.uid for entry in entries}
 
-    def is_complete() -> bool:
+    def list_remains() -> list[JsonObject]:
         places = [entry.place for entry in entries if entry.uid in remains]
         live = select_present(try_reading_live_objects(context.cluster, places)).values()
         ending = [found for found in live if is_terminating(found) and get_uid(found) in remains]
-        remains.clear()
-        remains.update({get_uid(found): found for found in ending})
-        return not remains
+        remains.intersection_update(map(get_uid, ending))
+        return ending
 
     try:
-        wait_until(
-            context.terminal,
-            is_complete,
-            "the deletion is complete",
-            "Remove what blocks it, such as a finalizer. Then run the same command again.",
-            lambda: explain_blocked_deletions(context.cluster, remains.values()),
-        )
+        _wait_for_deletion(context, list_remains)
     except CountersignError as error:
         scope = build_scope(entry.place.effective_namespace for entry in entries)
         stuck = {}

@@ -42,7 +42,30 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
             "Undo these changes?" if selection.kind is SelectionKind.CHANGES else "Restore it?"
         )
         require_confirmation(context.terminal, question, "--yes")
+    plan = _confirm_possible_operators(context, plan)
     return _confirm_namespaces(context, _confirm_privileged_steps(context, plan))
+
+
+def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
+    """Asks if RBAC hides whether a step would finish a deletion (finalizers.py)."""
+    doubts = plan.blockers.doubts
+    if not doubts:
+        return plan
+    declined = plan._replace(steps=skip_with_whole_upgrades(plan.steps, doubts))
+    if context.options.dry_run:
+        return declined
+    deleted: set[str] = set()
+    for obstacle in doubts.values():
+        deleted.update(obstacle.details[0])
+    objects = format_truncated_list(sorted(deleted), _MAX_LISTED)
+    names = format_truncated_list(sorted(place.display_name for place in doubts), _MAX_LISTED)
+    warning = f"This accident also deleted {objects}. If those are still terminating, their operator would delete their data. You lack the permission to check that, and whether it is among these: {names}."
+    context.terminal.print_line(style_yellow(warning))
+    try:
+        require_confirmation(context.terminal, "Start them anyway?", "--finish-deletions")
+    except CountersignError:
+        return declined
+    return plan
 
 
 def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
@@ -61,7 +84,7 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
     found |= grants.find_bindings_of_removed_agents()
     if not found:
         return plan
-    steps = skip_with_whole_upgrades(plan.steps, found, StepCause.PRIVILEGED.of())
+    steps = skip_with_whole_upgrades(plan.steps, dict.fromkeys(found, StepCause.PRIVILEGED.of()))
     if any(step.is_from_outside and step.place in found for step in steps):
         steps = list(map(_skip_if_from_outside, steps))
     if context.options.dry_run:

@@ -1,68 +1,223 @@
 """Keeps `undo` from finishing a deletion that has stopped halfway.
 
-If a CRD is deleted together with its operator, its objects stay terminating, because nobody runs
+If custom resources are deleted after their operator, they stay terminating, because nobody runs
 their finalizers. A restored operator would run them, and delete the databases that they stand for.
+So the guard asks the cluster which objects are held (read/terminating.py), and who could update
+them (read/operators.py).
+
+The *accident* is the plan's deletions, with all that the same users deleted in the same minutes.
 """
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from types import MappingProxyType
+from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.belonging import list_operated_groups
-from countersign.features.undo.cli.plan.needs import get_resulting_object
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.api.names import RBAC
+from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.draft import Draft
+from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.history.kinds import DEFINITIONS, is_custom_resource_group
-from countersign.kube.document import is_terminating
+from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, is_near_any
+from countersign.features.undo.cli.read.claims import get_pod_spec
+from countersign.features.undo.cli.read.history import HistoryScope
+from countersign.features.undo.cli.read.live import Unreadable
+from countersign.features.undo.cli.read.operators import Operators, may_update
+from countersign.features.undo.cli.read.terminating import (
+    HeldObject,
+    HeldObjectReader,
+    name_held_objects,
+)
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kinds import is_custom_resource_group
+from countersign.kube.document import get_list, get_mapping, get_string
+from countersign.rbac.evaluate import Grant
 
-_WORKLOAD_GROUPS: Final = ("apps", "batch")
+_LONG_AFTER: Final = timedelta(hours=1)
+"""What ran beside a held object for so long is not its operator.
+
+Minutes would not prove that: somebody may have removed an operator to stop its slow finalizer.
+"""
 
 
-def hold_back_operators(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """While a CRD or its objects are terminating, skips each step that could start their operator."""
-    terminating = {step.place for step in _list_terminating(steps)}
-    if not terminating:
-        return list(steps)
-    obstacle = StepCause.WOULD_FINISH_DELETION.of(
-        sorted(place.display_name for place in terminating)
-    )
-    result = []
+class Blockers(NamedTuple):
+    held: Sequence[HeldObject] = ()
+    """The terminating objects because of which steps are skipped."""
+    doubts: Mapping[ObjectLocation, StepNote] = MappingProxyType({})
+    """The steps whose danger RBAC hides, each with its obstacle in case the user declines."""
+
+
+class _Danger(NamedTuple):
+    """A step could start the operator of these objects. `unreadable` says why that is uncertain."""
+
+    held: Sequence[HeldObject]
+    unreadable: Unreadable | None = None
+
+
+def hold_back_operators(
+    context: Context, draft: Draft, steps: Sequence[UndoStep]
+) -> tuple[list[UndoStep], Blockers]:
+    """Skips the steps whose objects wait for finalizers, and those that could run finalizers.
+
+    `steps` are the draft's, without those that `--except` names. Raises KubectlError.
+    """
+    reader = HeldObjectReader(context.cluster)
+    blocking: set[HeldObject] = set()
+    checked = []
     for step in steps:
-        if step.place in terminating:
-            result.append(step.skip(StepCause.AWAITS_FINALIZERS.of()))
-        elif _may_start_operator(step):
-            result.append(step.skip(obstacle))
+        is_open = step.deletions and step.action is not UndoAction.NOTHING
+        held = reader.list_behind([step.live]) if is_open else []
+        blocking.update(held)
+        checked.append(step.skip(StepCause.AWAITS_FINALIZERS.of()) if held else step)
+    obstacles = {}
+    doubts = {}
+    for place, danger in _find_dangers(context, reader, draft, checked).items():
+        names = name_held_objects(danger.held)
+        if danger.unreadable is None:
+            blocking.update(danger.held)
+            obstacles[place] = StepCause.WOULD_FINISH_DELETION.of(names)
+        elif danger.unreadable.is_denied:
+            doubts[place] = StepCause.MAY_FINISH_DELETION.of(names, "you lack the permission")
         else:
-            result.append(step)
-    return result
+            obstacles[place] = StepCause.MAY_FINISH_DELETION.of(names, danger.unreadable.error)
+    return skip_with_whole_upgrades(checked, obstacles), Blockers(list(blocking), doubts)
 
 
-def _list_terminating(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """A custom resource counts if the plan has its CRD, or the role of its operator."""
-    groups = set()
-    for step in steps:
-        groups |= list_operated_groups(step.place, get_resulting_object(step))
-        if step.place.qualified_resource == DEFINITIONS:
-            groups.add(step.place.name.partition(".")[2])
-    terminating = []
-    for step in steps:
-        is_operated = is_custom_resource_group(step.place.group) and step.place.group in groups
-        is_definition = step.place.qualified_resource == DEFINITIONS
-        if (is_operated or is_definition) and step.deletions and is_terminating(step.live):
-            terminating.append(step)
-    return terminating
+def _find_dangers(
+    context: Context, reader: HeldObjectReader, draft: Draft, steps: Sequence[UndoStep]
+) -> dict[ObjectLocation, _Danger]:
+    """It reads RBAC first, since that shows most plans to be harmless, and CRDs are large."""
+    starters = list(filter(_may_start_operator, steps))
+    if context.options.finish_deletions or not starters:
+        return {}
+    operators = Operators(context.cluster, {step.place: step.wanted for step in starters})
+    unknown_rbac = _find_failed_source_of_grants(steps) or operators.unreadable
+    grants = {step.place: _list_grants(operators, step) for step in starters}
+    may_have_grants = unknown_rbac or any(grants.values())
+    if not (may_have_grants or any(is_custom_resource_group(place.group) for place in grants)):
+        return {}
+    accident, nearby = _list_deletions(context, draft)
+    own = reader.list_behind_deletions(accident)
+    others = []
+    if may_have_grants:
+        others = reader.list_behind_definitions(context.now) + reader.list_behind_deletions(nearby)
+        others = [held for held in others if not _is_hidden(held)]
+    dangers = {}
+    for step in starters:
+        if danger := _judge_step(step, grants[step.place], own, others, unknown_rbac):
+            dangers[step.place] = danger
+    return dangers
+
+
+def _judge_step(
+    step: UndoStep,
+    grants: Sequence[Grant],
+    own: Sequence[HeldObject],
+    others: Sequence[HeldObject],
+    unknown_rbac: Unreadable | None,
+) -> _Danger | None:
+    """`own` are the accident's held objects. The first of these dangers counts:
+
+    1. The step's `grants` reach a held object. A custom resource may deploy any operator, so it
+       reaches all of the accident's.
+    2. RBAC is unknown. If it is only hidden, that matters for workloads, and for the accident.
+    """
+    # 1.
+    reached = []
+    if grants:
+        reached = [held for held in (*own, *others) if _reaches(step, grants, held)]
+    if is_custom_resource_group(step.place.group):
+        reached += [held for held in own if not _is_hidden(held)]
+    if seen := [held for held in reached if held.unreadable is None]:
+        return _Danger(seen)
+    if reached:
+        return _Danger(reached, min(reached, key=_is_hidden).unreadable)
+    # 2.
+    if unknown_rbac is None:
+        return None
+    if not unknown_rbac.is_denied:
+        reached = [*own, *others]
+    elif _is_workload(step):
+        reached = list(own)
+    return _Danger(reached, unknown_rbac) if reached else None
+
+
+def _reaches(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:
+    """Argo CD may update everything. Had it been the operator, the object would have gone."""
+    stopped = min((change.entry.at for change in step.changes), default=held.since)
+    was_running = get_mapping(step.wanted, "spec").get("replicas") != 0
+    has_outlasted = was_running and stopped - held.since > _LONG_AFTER
+    return may_update(grants, held, by_wildcard=not has_outlasted)
+
+
+def _is_hidden(held: HeldObject) -> bool:
+    return held.unreadable is not None and held.unreadable.is_denied
+
+
+def _list_deletions(
+    context: Context, draft: Draft
+) -> tuple[list[HistoryEntry], list[HistoryEntry]]:
+    """Returns those of the accident, and the others of the same minutes, in all namespaces."""
+    planned = []
+    for step in draft.steps:
+        planned += [change.entry for change in (*step.changes, *step.deletions)]
+    times = sorted(entry.at for entry in planned)
+    users = {entry.username for entry in planned if entry.author}
+    scope = HistoryScope(since=min(times, default=context.now) - LONGEST_PRUNE)
+    history = draft.history if draft.history.scope.covers(scope) else context.reader.read(scope)
+    cascades = Cascades(history.list_entries(scope))
+    nearby = [
+        entry
+        for entry in cascades.deletions.values()
+        if is_near_any(entry.at, times) and entry.name not in history.undone
+    ]
+    accident = {entry for entry in planned if entry.operation == DELETE}
+    accident.update(cascades.expand(entry for entry in nearby if entry.username in users))
+    oldest_first = sorted(accident, key=lambda entry: entry.at)
+    return oldest_first, [entry for entry in nearby if entry not in accident]
 
 
 def _may_start_operator(step: UndoStep) -> bool:
-    """Whether the step writes a workload, a role, a binding or a custom resource.
+    """Whether the step writes a workload, a custom resource, or what a surviving workload lacks.
 
-    A role counts because its binding may have survived, and a custom resource because it may
-    deploy an operator. Deleting an object starts nothing, and nor does finishing one that exists.
+    Deleting an object starts nothing, and nor does finishing one that exists.
     """
     if not step.writes or step.action in (UndoAction.DELETE, UndoAction.FINISH):
         return False
+    return _is_workload(step) or _gives_access(step) or is_custom_resource_group(step.place.group)
+
+
+def _is_workload(step: UndoStep) -> bool:
+    """A recreated Job is none, since it is suspended."""
+    if step.place.qualified_resource == "jobs.batch":
+        return step.action is not UndoAction.RESTORE
+    return step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ())
+
+
+def _gives_access(step: UndoStep) -> bool:
+    return step.place.group == RBAC or step.place.qualified_resource == "serviceaccounts"
+
+
+def _find_failed_source_of_grants(steps: Sequence[UndoStep]) -> Unreadable | None:
+    """Roles and bindings join a plan through these objects (belonging.py), so some may be missing."""
+    for step in steps:
+        if step.has_read_failed and (_gives_access(step) or step.revision):
+            return step.unreadable
+    return None
+
+
+def _list_grants(operators: Operators, step: UndoStep) -> Sequence[Grant]:
+    """A custom resource with a pod template, such as a Rollout, has grants like a workload."""
     place = step.place
-    return (
-        place.group in _WORKLOAD_GROUPS
-        or place.resource.endswith(("replicationcontrollers", "roles", "rolebindings"))
-        or is_custom_resource_group(place.group)
-    )
+    if place.group == RBAC:
+        return operators.list_grants_through(place, step.wanted)
+    if place.qualified_resource == "serviceaccounts":
+        return operators.list_grants_of_account(place.namespace, place.name)
+    pod = get_pod_spec(step.wanted)
+    if not (_is_workload(step) or get_list(pod, "containers")):
+        return ()
+    account = get_string(pod, "serviceAccountName") or "default"
+    return operators.list_grants_of_account(place.namespace, account)

@@ -9,7 +9,7 @@ An agent can name and annotate objects as Helm does. So the name of a revision a
 revision never makes `undo` delete a kind that may hold data.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -289,7 +289,7 @@ def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
 
 
 def skip_with_whole_upgrades(
-    steps: Sequence[UndoStep], places: Collection[ObjectLocation], reason: StepNote
+    steps: Sequence[UndoStep], obstacles: Mapping[ObjectLocation, StepNote]
 ) -> list[UndoStep]:
     """Skip these objects, and the Helm upgrades that they are part of.
 
@@ -298,8 +298,10 @@ def skip_with_whole_upgrades(
     reverted = {
         each.release for each in steps if each.revision and each.action is UndoAction.DELETE
     }
-    releases = reverted & {each.release for each in steps if each.place in places}
-    steps = [each.skip(reason) if each.place in places else each for each in steps]
+    releases = reverted & {each.release for each in steps if each.place in obstacles}
+    steps = [
+        step.skip(obstacles[step.place]) if step.place in obstacles else step for step in steps
+    ]
     return _skip_writes_to_releases(steps, releases, StepCause.UPGRADE_SKIPPED.of())
 
 

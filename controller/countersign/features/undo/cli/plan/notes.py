@@ -88,11 +88,12 @@ class StepCause(Enum):
     )
     WITH_PRIVILEGED = "it returns only with the privileged objects"
     # Deletions that have stopped halfway
-    AWAITS_FINALIZERS = (
-        "it is still terminating",
-        "If it stays so, finalizers hold it, and their operator would delete the data. Save that data, and decide yourself how to end the deletion. Then run the same command again",
-    )
+    AWAITS_FINALIZERS = "it is still terminating"
     WOULD_FINISH_DELETION = "it could start an operator that finishes deleting {}, with the data"
+    MAY_FINISH_DELETION = (
+        "undo cannot check whether it would start an operator that finishes deleting {}: {}",
+        "Ask a cluster administrator whether they are terminating. If not, add --finish-deletions",
+    )
     # Missing knowledge
     COPY_LOST = "its previous version is not available: {}"
     NO_COPY = (

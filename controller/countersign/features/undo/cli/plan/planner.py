@@ -6,7 +6,7 @@ from typing import NamedTuple
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.plan.autoscalers import excuse_autoscaled_replicas
 from countersign.features.undo.cli.plan.draft import Draft
-from countersign.features.undo.cli.plan.finalizers import hold_back_operators
+from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
 from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
@@ -33,6 +33,7 @@ class Plan(NamedTuple):
     """The objects for whose copies the history was searched: those of steps, and absent needs."""
     fully_recorded: frozenset[str] = frozenset()
     """The selected namespaces of whose deletion the operator has found the record complete."""
+    blockers: Blockers = Blockers()
 
     @property
     def has_work(self) -> bool:
@@ -51,22 +52,21 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     if not (selection.changes or selection.records or selection.causes):
         return Plan((), (), (), selection.history)
     draft = join_objects(context, selection)
-    # This comes first, so that `--except` cannot make a terminating object harmless.
-    draft = draft._replace(steps=hold_back_operators(draft.steps))
     steps = _leave_out(draft, context.options)
     for index, step in enumerate(steps):
-        if step.place in selection.unfinished and StepCause.AWAITS_FINALIZERS not in step.causes:
+        if step.place in selection.unfinished:
             steps[index] = step.skip(StepCause.ERROR.of(selection.unfinished[step.place]))
     steps = plan_links_to_owners(steps, draft.history.undone)
     steps = [excuse_autoscaled_replicas(context.cluster, step, steps) for step in steps]
     steps = skip_dependents_of_failed_reads(steps)
+    steps, blockers = hold_back_operators(context, draft, steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
     records = selection.records
     if selection.kind is not SelectionKind.DELETION:
         records = _select_undone_records(records, steps)
     history = _cover_draft(context, draft)
     complete = frozenset(record.target.name for record in selection.records if _is_complete(record))
-    return Plan(steps, records, draft.changes, history, _list_known(draft), complete)
+    return Plan(steps, records, draft.changes, history, _list_known(draft), complete, blockers)
 
 
 def _is_complete(record: DeletionRecord) -> bool:

@@ -14,5 +14,6 @@ The deletion records. `records.py` lists these ConfigMaps, which the operator wr
 The live objects. `live.py` reads them, and `kinds.py` asks the API server which kinds it serves.
 The remaining files each answer one question: who owns what (`dependents.py`), which pods use a PVC
 (`claims.py`), why a deletion does not finish (`blockers.py`), whether a Service has a ready
-endpoint (`backends.py`), and who has which permissions today (`access.py`).
+endpoint (`backends.py`), and who has which permissions today (`access.py`). `terminating.py` finds
+the custom resources that finalizers hold, and `operators.py` whose pods could run those.
 """

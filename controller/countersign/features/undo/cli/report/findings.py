@@ -87,7 +87,8 @@ def print_next_step(terminal: Terminal, verdict: UndoVerdict) -> None:
 
 def _describe_other_failures(verdict: UndoVerdict) -> str:
     """Returns a sentence about the failures that no count of steps shows, or "" if there are none."""
-    causes = {finding.cause for finding in verdict.failures}.difference(STEP_CAUSES)
+    causes = {finding.cause for finding in verdict.failures}
+    causes -= {*STEP_CAUSES, FindingCause.STUCK}
     if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED]):
         return ". Something stays lost (see above)"
     if causes.intersection(NEED_CAUSES):
@@ -105,6 +106,8 @@ def _print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None
         descriptions = [finding.description for finding in group]
         if cause in _REMEDY_BELOW:
             lines += [*descriptions, remedy]
+        elif cause is FindingCause.STUCK:  # Its remedy is the last line.
+            lines += descriptions
         elif cause not in _PRINTED_EARLIER:
             lines += [f"{description} {remedy}".strip() for description in descriptions]
     for line in filter(None, lines):

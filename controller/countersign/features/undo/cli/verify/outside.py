@@ -8,6 +8,7 @@ from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.plan.callbacks import Callback, list_callbacks
 from countersign.features.undo.cli.plan.needs import get_resulting_object
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
 from countersign.features.undo.cli.verify.steps import StepResult
@@ -42,9 +43,12 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
         if step.deletions and step.place.qualified_resource == DEFINITIONS
     ]
     uncopied: defaultdict[str, list[str]] = defaultdict(list)
+    terminating = {step.place for step in plan.steps if StepCause.AWAITS_FINALIZERS in step.causes}
     copies = _count_copies(plan, deletions)
     for deletion in deletions:
         name = deletion.place.name
+        if deletion.place in terminating:
+            continue  # Its objects may still exist (stuck.py).
         if deletion.object_count is None:
             uncopied[deletion.objects_lost].append(name)
         elif copies[deletion.uid] < deletion.object_count:
@@ -56,7 +60,7 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
                 is_failure=True,
             )
     for cause, names in sorted(uncopied.items()):
-        listed = format_truncated_list(sorted(names), _MAX_LISTED)
+        listed = ", ".join(sorted(names))
         why = _WHY_NOT_COPIED.get(cause, "listing them took too long")
         yield UndoFinding(
             f"the objects of the CRD {listed}",

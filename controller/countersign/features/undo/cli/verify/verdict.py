@@ -16,6 +16,8 @@ class FindingCause(Enum):
     """A dry run knows that the step cannot be taken."""
     WRITE_FAILED = auto()
     NOT_UNDONE = auto()
+    STUCK = auto()
+    """Finalizers hold a deletion, so steps are skipped (stuck.py)."""
     # What stays lost even if every step succeeds (gaps.py)
     NOT_IN_HISTORY = auto()
     NOT_COMPARED = auto()
@@ -87,8 +89,11 @@ class UndoVerdict(NamedTuple):
 
     @property
     def next_step(self) -> UndoFinding | None:
-        """The first failure that has a remedy. A workload may get ready once the others are mended."""
-        for finding in self.failures:
+        """The first failure that has a remedy. A workload may get ready once the others are mended.
+
+        A stuck deletion comes first, since it causes other failures.
+        """
+        for finding in (*self.select(FindingCause.STUCK), *self.failures):
             if finding.remedy and finding.cause is not FindingCause.NOT_READY:
                 return finding
         return None

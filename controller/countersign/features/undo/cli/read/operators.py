@@ -1,0 +1,160 @@
+"""Finds out whose pods could run a finalizer. That takes the permission to update its object."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import cache, partial
+from typing import Final
+
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.decision.identify import get_service_account_namespace
+from countersign.features.undo.cli.read.live import Unreadable, list_all_pages
+from countersign.features.undo.cli.read.terminating import HeldObject
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.document import (
+    JsonObject,
+    get_name,
+    get_namespace,
+    get_string,
+    is_terminating,
+)
+from countersign.rbac import objects
+from countersign.rbac.aggregation import list_parts
+from countersign.rbac.assess import build_service_account_user
+from countersign.rbac.evaluate import (
+    ANY,
+    Binding,
+    Grant,
+    PolicyRule,
+    Rbac,
+    RoleRef,
+    find_permission_scopes,
+)
+
+_UPDATING_VERBS: Final = ("update", "patch", ANY)
+_GROUPS_OF_ACCOUNTS: Final = ("system:authenticated", "system:serviceaccounts")
+_LONGEST_USUAL_FINALIZER: Final = timedelta(minutes=2)
+
+
+class Operators:
+    """The permissions to update custom resources that ServiceAccounts have, or would get.
+
+    `planned` has the objects that `undo` would write. Its roles and bindings count besides the live
+    ones, since their writes may fail. `unreadable` is set if some live ones are unknown.
+    """
+
+    def __init__(
+        self, cluster: KubectlClient, planned: Mapping[ObjectLocation, JsonObject]
+    ) -> None:
+        self._cluster = cluster
+        self.unreadable: Unreadable | None = None
+        listed = run_concurrently(*(partial(self._list, plural) for plural in objects.COLLECTIONS))
+        documents = dict(zip(objects.COLLECTIONS, listed, strict=True))
+        for place, document in planned.items():
+            if place.group == objects.GROUP and place.resource in documents:
+                documents[place.resource].append(document)
+        self._rules: defaultdict[RoleRef, list[PolicyRule]] = defaultdict(list)
+        parts: defaultdict[RoleRef, set[RoleRef]] = defaultdict(set)
+        for role in (*documents["clusterroles"], *documents["roles"]):
+            whole = RoleRef(get_namespace(role), get_name(role))
+            for part in list_parts(role, documents["clusterroles"]):
+                with suppress(*MALFORMED_DATA_ERRORS):  # The API server rejects such a copy.
+                    name, rules = objects.parse_role(part)
+                    self._rules[whole] += filter(_updates_custom_resources, rules)
+                    parts[whole].add(name)
+        stored = (*documents["clusterrolebindings"], *documents["rolebindings"])
+        bindings = list(filter(_binds_accounts, map(objects.parse_binding, stored)))
+        self._bindings_by_part: defaultdict[RoleRef, list[Binding]] = defaultdict(list)
+        for binding in bindings:
+            for name in parts[binding.role]:
+                self._bindings_by_part[name].append(binding)
+        self._rbac = Rbac(self._rules, bindings)
+
+    def _list(self, plural: str) -> list[JsonObject]:
+        try:
+            return list(list_all_pages(self._cluster, objects.build_rbac_path(plural)))
+        except KubectlError as error:
+            if self.unreadable is None or not error.is_forbidden:
+                self.unreadable = Unreadable(error)
+            return []
+
+    def list_grants_of_account(self, namespace: str, name: str) -> Sequence[Grant]:
+        user = build_service_account_user(namespace, name)
+        return self._rbac.list_grants([user.username], user.groups)
+
+    def list_grants_through(self, place: ObjectLocation, document: JsonObject) -> Sequence[Grant]:
+        """Returns what ServiceAccounts get through this role or binding."""
+        role = RoleRef(place.namespace, place.name)
+        bindings = self._bindings_by_part[role]
+        if place.resource in objects.BINDINGS:
+            bindings = [objects.parse_binding(document)]
+            role = bindings[0].role
+        grants = []
+        for binding in filter(_binds_accounts, bindings):
+            grants += [Grant(binding.namespace, rule, binding) for rule in self._rules[role]]
+        return grants
+
+    def may_all_be_finalized(self, held: Sequence[HeldObject], now: datetime) -> bool:
+        """Whether each object has a pod that may be its operator. It is true if that is unknown.
+
+        Most clusters have some pod with a wildcard, so that counts only while the deletion is new.
+        """
+        if self.unreadable:
+            return True
+        accounts = {}
+        for username in self._rbac.bound_usernames:
+            account = (get_service_account_namespace(username), username.rpartition(":")[2])
+            if account[0] and (grants := self.list_grants_of_account(*account)):
+                accounts[account] = grants
+        may_have_pod = cache(self._may_have_pod)
+        for found in held:
+            is_new = now - found.since < _LONGEST_USUAL_FINALIZER
+            if not any(
+                may_update(grants, found, by_wildcard=is_new) and may_have_pod(*account)
+                for account, grants in accounts.items()
+            ):
+                return False
+        return True
+
+    def _may_have_pod(self, namespace: str, account: str) -> bool:
+        path = ObjectLocation("", "v1", "pods", namespace, "").collection_path
+        selector = f"spec.serviceAccountName={account}"
+        try:
+            return any(map(_may_run, list_all_pages(self._cluster, path, fieldSelector=selector)))
+        except KubectlError:
+            return True
+
+
+def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) -> bool:
+    """Without `by_wildcard`, a rule counts only if it names the object's API group."""
+    place = held.place
+    counted = [grant for grant in grants if by_wildcard or place.group in grant.rule.groups]
+    is_anywhere = not (place.namespace or place.name)
+    for verb in _UPDATING_VERBS:
+        for scope in find_permission_scopes(counted, verb, place.group, place.resource):
+            has_namespace = is_anywhere or scope.namespace in ("", place.namespace)
+            has_name = not (scope.names and place.name) or place.name in scope.names
+            if has_namespace and has_name:
+                return True
+    return False
+
+
+def _updates_custom_resources(rule: PolicyRule) -> bool:
+    # Roles still name `extensions`. A CRD's group has a dot.
+    others = rule.groups.difference(BUILT_IN_GROUPS)
+    is_custom = any(group == ANY or "." in group for group in others)
+    return is_custom and not rule.verbs.isdisjoint(_UPDATING_VERBS)
+
+
+def _binds_accounts(binding: Binding) -> bool:
+    has_group = any(group.startswith(_GROUPS_OF_ACCOUNTS) for group in binding.groups)
+    return has_group or any(map(get_service_account_namespace, binding.users))
+
+
+def _may_run(pod: JsonObject) -> bool:
+    return not (
+        is_terminating(pod) or get_string(pod, "status", "phase") in ("Succeeded", "Failed")
+    )

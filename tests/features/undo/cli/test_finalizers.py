@@ -1,0 +1,264 @@
+"""`undo` starts no operator beside its terminating objects, and holds back nothing else."""
+
+from datetime import timedelta
+
+import pytest
+
+from countersign.features.undo.history.entry import OBJECTS_UNREADABLE
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import render_time
+from tests.features.undo.cli._deletions import PRUNE, attempt, delete
+from tests.features.undo.cli._history import FORBIDDEN, build
+from tests.features.undo.cli._operators import CRD, HELD, RULE, OperatorCluster, build_definition
+
+DEFINITION = "CustomResourceDefinition"
+CLUSTER_SCOPED = [DEFINITION, "ClusterRole", "ClusterRoleBinding", "ValidatingWebhookConfiguration"]
+EVERYTHING = {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}
+RUNBOOK = "operations/stuck-deletion.md"
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    made = OperatorCluster(monkeypatch)
+    made.install()
+    return made
+
+
+@pytest.fixture
+def ledger(cluster):
+    return cluster.add_ledger("bank", **HELD)[0]
+
+
+def change(cluster, kind, **parts):
+    cluster.update(cluster.parts[kind], by="", **parts)
+
+
+def begin_deletion(cluster, document, by="argo", **parts):
+    attempt(cluster, document, by)
+    ending = {"deletionTimestamp": render_time(cluster.now())}
+    cluster.update(document, by="", metadata=ending, **parts)
+
+
+def strand_ledger(cluster):
+    """A pipeline removes the operator, and a day later a person removes its CRD."""
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.time += timedelta(days=1)
+    cluster.delete_definition("erin")
+
+
+def is_held_back(cluster, **options):
+    status = cluster.undo(**PRUNE, privileged=True, **options)
+    is_absent = "Deployment" in cluster.list_absent()
+    assert status == int(is_absent), cluster.shown
+    return is_absent
+
+
+def count_sleeps(cluster, action=lambda _: None):
+    """Returns a list that grows by one for each half second that the command waits."""
+    sleeps = []
+
+    def sleep():
+        sleeps.append(None)
+        action(len(sleeps))
+
+    cluster.run_controllers = sleep
+    return sleeps
+
+
+def act_on_call(cluster):
+    cluster.unreadable |= {"customresourcedefinitions", "ledgers", "clusterroles", "roles"}
+    cluster.errors["create", "/countersign-history/"] = FORBIDDEN
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_operator"),
+    [
+        (RULE, True),
+        (EVERYTHING, True),
+        (RULE | {"verbs": ["patch"], "resources": ["*"]}, True),
+        (RULE | {"resourceNames": ["db"]}, True),
+        (RULE | {"resourceNames": ["other"]}, False),
+        (RULE | {"resources": ["ledgers/status", "others"]}, False),
+        (EVERYTHING | {"verbs": ["get", "list", "delete"]}, False),
+    ],
+)
+def test_surviving_role_decides_whoever_deleted_the_crd_and_whenever(
+    cluster, ledger, rule, is_operator
+):
+    change(cluster, "ClusterRole", rules=[rule])
+    strand_ledger(cluster)
+    assert cluster.undo(**PRUNE, privileged=True, dry_run=True) == int(is_operator)
+    assert is_held_back(cluster) == is_operator
+    assert ("ledgers.example.com bank/db" in cluster.shown) == is_operator
+
+
+@pytest.mark.parametrize("namespace", ["bank", "shop"])
+def test_role_binding_of_a_group_counts_in_the_objects_namespace(cluster, ledger, namespace):
+    change(cluster, "ClusterRoleBinding", subjects=[])
+    role = cluster.parts["ClusterRoleBinding"]["roleRef"]
+    group = {"kind": "Group", "name": "system:serviceaccounts:shop"}
+    cluster.create(build("RoleBinding", "operator", namespace, roleRef=role, subjects=[group]))
+    strand_ledger(cluster)
+    assert is_held_back(cluster) == (namespace == "bank")
+
+
+@pytest.mark.parametrize("kind", ["ClusterRole", "ClusterRoleBinding", "ServiceAccount"])
+def test_surviving_operator_does_not_get_its_access_back(cluster, ledger, kind):
+    name = delete(cluster, cluster.parts[kind])
+    cluster.delete_definition("erin")
+    assert (cluster.undo(name, privileged=True), cluster.list_absent()) == (1, [kind])
+
+
+def test_part_of_a_bound_aggregated_role_is_held_back(cluster, ledger):
+    selectors = {"clusterRoleSelectors": [{"matchLabels": {"part": "yes"}}]}
+    change(cluster, "ClusterRole", rules=[], aggregationRule=selectors)
+    part = build("ClusterRole", "part", "", metadata={"labels": {"part": "yes"}}, rules=[RULE])
+    name = cluster.delete_cluster_object(cluster.create(part))
+    cluster.delete_definition("erin")
+    assert (cluster.undo(name, privileged=True), cluster.read(part)) == (1, {})
+
+
+def test_operator_is_not_scaled_up_again(cluster, ledger):
+    operator = cluster.parts["Deployment"]
+    cluster.update(operator, spec=operator["spec"] | {"replicas": 0})
+    cluster.delete_definition("erin")
+    assert (cluster.undo(privileged=True), cluster.read(operator)["spec"]["replicas"]) == (1, 0)
+
+
+@pytest.mark.parametrize("by", ["argo", "erin"])
+def test_object_in_another_namespace_counts_although_its_crd_stays(cluster, ledger, by):
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    begin_deletion(cluster, ledger, by)
+    assert is_held_back(cluster)
+
+
+def test_uncopied_object_of_a_terminating_namespace_counts(cluster, ledger):
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    message = "Some resources are remaining: ledgers.example.com has 1 resource instances, pods. has 2 resource instances"
+    begin_deletion(
+        cluster, build("Namespace", "bank", ""), status={"conditions": [{"message": message}]}
+    )
+    cluster.update(ledger, by="", metadata={"deletionTimestamp": render_time(cluster.now())})
+    assert is_held_back(cluster)
+
+
+@pytest.mark.parametrize(
+    ("rule", "minutes", "is_operator"),
+    [(EVERYTHING, 61, False), (EVERYTHING, 20, True), (RULE, 61, True)],
+)
+def test_wildcard_does_not_count_for_what_ran_long_after_the_deletion(
+    cluster, ledger, rule, minutes, is_operator
+):
+    change(cluster, "ClusterRole", rules=[rule])
+    cluster.delete_definition("erin")
+    cluster.time += timedelta(minutes=minutes)
+    cluster.uninstall(keep=[DEFINITION])
+    assert is_held_back(cluster) == is_operator
+
+
+@pytest.mark.parametrize("by", ["argo", "erin"])
+def test_application_returns_and_its_custom_resource_waits_only_for_the_same_accident(
+    cluster, ledger, by
+):
+    cluster.delete_definition(by)
+    web = cluster.create(build("Deployment", "web", spec={"replicas": 1}))
+    deployer = cluster.create(build("Kustomization", "tools"))
+    delete(cluster, web)
+    delete(cluster, deployer)
+    assert cluster.undo(**PRUNE, privileged=True) == int(by == "argo")
+    assert (bool(cluster.read(web)), bool(cluster.read(deployer))) == (True, by == "erin")
+
+
+def test_only_its_own_option_overrides_the_guard(cluster, ledger):
+    strand_ledger(cluster)
+    assert is_held_back(cluster, replace=True, accept_loss=True)
+    assert not is_held_back(cluster, finish_deletions=True)
+
+
+@pytest.mark.parametrize(
+    ("options", "is_started"),
+    [
+        ({}, False),
+        ({"dry_run": True}, False),
+        ({"answers": ["y", "n"]}, False),
+        ({"answers": ["y", "y"]}, True),
+        ({"finish_deletions": True}, True),
+    ],
+    ids=str,
+)
+def test_person_on_call_is_asked_if_the_accident_deleted_a_crd(
+    cluster, ledger, options, is_started
+):
+    delete(cluster, cluster.parts["Deployment"])
+    cluster.delete_definition()
+    act_on_call(cluster)
+    assert is_held_back(cluster, **options) != is_started
+    assert ("--finish-deletions" in cluster.shown) != is_started
+
+
+def test_person_on_call_is_not_asked_because_of_another_accident(cluster, ledger):
+    strand_ledger(cluster)
+    act_on_call(cluster)
+    assert not is_held_back(cluster)
+
+
+def test_stuck_deletion_is_explained_once_after_ten_seconds(cluster, ledger):
+    for name, policy in (("safe", "Retain"), ("doomed", "Delete")):
+        spec = {
+            "claimRef": {"namespace": "bank", "name": name},
+            "persistentVolumeReclaimPolicy": policy,
+        }
+        cluster.create(build("PersistentVolume", name, "", spec=spec))
+    cluster.delete_definition()
+    sleeps = count_sleeps(cluster)
+    assert (cluster.undo(CRD, privileged=True), len(sleeps)) == (1, 20)
+    for words in (
+        "With a copy in the history: ledgers.example.com bank/db",
+        "are retained: bank/safe",
+        "are NOT retained: bank/doomed",
+        RUNBOOK,
+    ):
+        assert cluster.shown.count(words) == 1
+    assert cluster.shown.strip().endswith(RUNBOOK)
+
+
+def test_stuck_approved_deletion_gets_the_same_answer(cluster, ledger):
+    name = cluster.approve_deletion(ledger)
+    begin_deletion(cluster, ledger)
+    with pytest.raises(CountersignError, match=f"(?s)^Still terminating.*bank/db.*{RUNBOOK}$"):
+        cluster.undo(name)
+
+
+def test_object_without_a_copy_is_named_and_not_called_lost(cluster, ledger):
+    cluster.delete_definition(objects_lost=OBJECTS_UNREADABLE)
+    assert cluster.undo(CRD, privileged=True) == 1
+    assert "Without a copy, so save them: ledgers.example.com bank/db" in cluster.shown
+    assert "lost" not in cluster.shown
+
+
+@pytest.mark.parametrize("deletes_definition", [False, True])
+def test_slow_deletion_is_awaited_while_its_operator_has_a_pod(cluster, ledger, deletes_definition):
+    cluster.create(build("Pod", "operator", spec={"serviceAccountName": "operator"}))
+    if deletes_definition:
+        name = cluster.delete_definition()
+    else:
+        name = cluster.record("DELETE", ledger, {})
+        cluster.update(ledger, by="", metadata={"deletionTimestamp": render_time(cluster.now())})
+
+    def finish_after_a_minute(sleeps):
+        if sleeps == 120:
+            cluster.delete(ledger, by="")
+            if deletes_definition:
+                cluster.delete(build_definition(), by="")
+
+    count_sleeps(cluster, finish_after_a_minute)
+    assert cluster.undo(name, privileged=True) == 0
+    assert "deletionTimestamp" not in cluster.read(ledger)["metadata"]
+
+
+def test_every_lost_kind_is_named(cluster):
+    names = [f"kind{number}s.example.com" for number in range(8)]
+    definitions = [cluster.create(build(DEFINITION, name, "")) for name in names]
+    changes = [delete(cluster, made, objects_lost=OBJECTS_UNREADABLE) for made in definitions]
+    assert cluster.undo(*changes, privileged=True, dry_run=True) == 1
+    assert ", ".join(names) in cluster.shown
