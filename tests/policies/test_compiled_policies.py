@@ -482,6 +482,7 @@ class TestWhatReachesTheWebhook:
             "what changes nothing is not asked about"
         )
         assert match_autoscaler("StatefulSet", 1) == ["agents-claims"] * 2
+        assert match_autoscaler("statefulset") == ["agents-claims"] * 2
 
     def test_agents_change_to_an_autoscalers_annotations_reaches_the_webhook(self):
         """KEDA scales by the annotation autoscaling.keda.sh/paused-replicas."""

@@ -205,13 +205,14 @@ class TestDestructiveUpdates:
             )
         )
 
-    def test_agents_cannot_pause_a_keda_autoscaler_at_zero_replicas(self):
+    @pytest.mark.parametrize("zero", ["0", "00", "+0", "-0"])
+    def test_agents_cannot_pause_a_keda_autoscaler_at_zero_replicas(self, zero):
         """KEDA holds the workload at the paused number of replicas.
 
         An autoscaler that scales to zero only while idle is ordinary work.
         """
         running, halted = build_object(spec={}), build_object(spec={})
-        halted["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-replicas": "0"}
+        halted["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-replicas": zero}
         assert_denied_only_if_hardened(
             build_request("UPDATE", "scaledobjects", halted, running, group="keda.sh"), "zero"
         )

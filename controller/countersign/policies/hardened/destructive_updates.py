@@ -221,7 +221,7 @@ def _build_autoscale_to_zero_cel() -> str:
     """CEL: whether the request lets an autoscaler scale a workload to zero.
 
     It writes a HorizontalPodAutoscaler with a minimum of zero (the feature HPAScaleToZero), or
-    pauses a KEDA ScaledObject at zero.
+    pauses a KEDA ScaledObject at zero. KEDA also reads `00` and `+0` as zero.
     """
     kind = join_with_and(
         build_operation_in_cel("CREATE", "UPDATE"),
@@ -229,7 +229,7 @@ def _build_autoscale_to_zero_cel() -> str:
         build_resource_in_cel(["horizontalpodautoscalers"]),
     )
     paused, before = (
-        f'{tree}.metadata.?annotations[?{quote_string(_KEDA_PAUSED_ANNOTATION)}].orValue("") == "0"'
+        f'{tree}.metadata.?annotations[?{quote_string(_KEDA_PAUSED_ANNOTATION)}].orValue("").matches("^[+-]?0+$")'
         for tree in ("object", "oldObject")
     )
     keda = join_with_and(

@@ -134,8 +134,9 @@ def _build_autoscales_statefulset_cel() -> str:
         "object.spec != oldObject.spec",
         "object.metadata.?annotations != oldObject.metadata.?annotations",
     )
+    # Controllers also accept a kind in lower case (k8s.io/client-go restmapper/discovery.go).
     return join_with_and(
-        'object.?spec.scaleTargetRef.kind.orValue("") == "StatefulSet"', is_changed
+        'object.?spec.scaleTargetRef.kind.orValue("").lowerAscii() == "statefulset"', is_changed
     )
 
 

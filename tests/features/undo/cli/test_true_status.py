@@ -37,8 +37,8 @@ class TestAutoscaler:
         return web
 
     @staticmethod
-    def add_autoscaler(shop, target="web"):
-        spec = {"scaleTargetRef": {"kind": "Deployment", "name": target}}
+    def add_autoscaler(shop, target="web", kind="Deployment"):
+        spec = {"scaleTargetRef": {"kind": kind, "name": target}}
         return shop.create(build("HorizontalPodAutoscaler", "web", spec=spec))
 
     @pytest.mark.parametrize("is_deleted", [False, True])
@@ -54,6 +54,11 @@ class TestAutoscaler:
     def test_another_workloads_autoscaler_excuses_nothing(self, shop):
         self.add_autoscaler(shop, "other")
         assert shop.undo() == 1
+
+    @pytest.mark.usefixtures("web")
+    def test_its_targets_kind_may_be_in_lower_case(self, shop):
+        self.add_autoscaler(shop, kind="deployment")
+        assert shop.undo() == 0
 
     def test_it_does_not_revive_a_workload_without_replicas(self, shop, web):
         self.add_autoscaler(shop)

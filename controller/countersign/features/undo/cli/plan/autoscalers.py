@@ -49,13 +49,13 @@ def is_autoscaled(
         is_beside = step.place.namespace == kind.namespace
         if is_beside and step.writes and step.place.qualified_resource == kind.qualified_resource:
             autoscalers[step.place.name] = step.wanted
-    target = (get_string(workload.live, "kind"), workload.place.name)
+    target = (get_string(workload.live, "kind").lower(), workload.place.name)
     return any(_get_target(autoscaler) == target for autoscaler in autoscalers.values())
 
 
 def _get_target(autoscaler: JsonObject) -> tuple[str, str]:
     reference = get_mapping(autoscaler, "spec", "scaleTargetRef")
-    return get_string(reference, "kind"), get_string(reference, "name")
+    return get_string(reference, "kind").lower(), get_string(reference, "name")
 
 
 def _has_conflict_in_replicas(step: UndoStep) -> bool:
