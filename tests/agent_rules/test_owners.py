@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.types import GroupResource, Mode, Profile, Protect
+from tests.agent_rules._escalating import assert_denied_everywhere, build_labelled_request
 from tests.policies._hardened import ALICE, DEFAULT, IDENTITIES, SITE, build_request
 from tests.support.admission import collect_denials
 from tests.support.agent_rules import compile_admission_objects
@@ -41,6 +42,10 @@ def is_denied(resource, *owners, user=None, profile=Profile.STANDARD, **spec):
         ("coordination.k8s.io/v1", "Lease"),
         ("argoproj.io/v1alpha1", "Workflow"),
         ("kube-countersign.dev/v1alpha1", "ChangeRequest"),
+        ("/v1", "ConfigMap"),
+        ("__internal", "ConfigMap"),
+        ("example.com/__internal", "Shop"),
+        ("argoproj.io/v1alpha1", "workflow"),
     ],
 )
 def test_unprotected_or_ephemeral_owner_is_denied(owner):
@@ -49,7 +54,9 @@ def test_unprotected_or_ephemeral_owner_is_denied(owner):
     assert not is_denied("services", owner, user=ALICE)
 
 
-@pytest.mark.parametrize("owner", [DEPLOYMENT, ("v1", "Service"), CUSTOM])
+@pytest.mark.parametrize(
+    "owner", [DEPLOYMENT, ("apps/v1", "deployment"), ("v1", "Service"), CUSTOM]
+)
 def test_workload_or_custom_resource_may_own_a_workload(owner):
     assert not is_denied("services", owner)
     assert not is_denied("deployments.apps", owner)
@@ -64,6 +71,18 @@ def test_only_workloads_may_own_kinds_whose_owners_the_operator_does_not_follow(
 @pytest.mark.parametrize("owner", [DEPLOYMENT, CUSTOM])
 def test_listed_kind_may_have_no_owner_since_reviewers_would_not_see_it(owner):
     assert is_denied("secrets", owner, resources=(SECRETS,))
+
+
+@pytest.mark.parametrize("version", ["example.com/__internal", "example.com/v9"])
+def test_only_agents_may_not_change_the_version_of_an_owner(version):
+    def build_pvc(api_version):
+        owner = {"apiVersion": api_version, "kind": "Shop", "name": "a", "uid": "1"}
+        return {"metadata": {"name": "x", "ownerReferences": [owner]}, "spec": {}}
+
+    request = build_labelled_request(
+        "UPDATE", "persistentvolumeclaims", build_pvc(version), build_pvc("example.com/v1")
+    )
+    assert_denied_everywhere(request, "ownerReferences")
 
 
 def test_unprotected_object_may_have_any_owner():

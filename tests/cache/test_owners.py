@@ -70,6 +70,24 @@ async def test_owner_api_version_cannot_inject_a_request_path(version):
     assert above.unreadable == (f"ConfigMap of {version} (not an API version)",)
 
 
+@pytest.mark.parametrize(
+    ("version", "kind", "resources"),
+    [
+        ("example.com/v1", "database", ["databases"]),
+        ("/v1", "ConfigMap", ["configmaps"]),
+        ("v1", "pod", []),
+    ],
+)
+async def test_owner_is_read_as_the_garbage_collector_reads_it(version, kind, resources):
+    family = OwnershipGraph()
+    reference = {"apiVersion": version, "kind": kind, "name": "x", "uid": "u"}
+    above = await OwnerResolver(family.api, family.read).find_owners(
+        {"metadata": {"ownerReferences": [reference]}}
+    )
+    assert [owner.resource for owner in above.owners] == resources
+    assert not above.unreadable
+
+
 async def test_owner_reference_to_a_deleted_object_is_ignored():
     family = OwnershipGraph(claim1="Database/db")
     family.object = lambda *_, **__: {"metadata": {"uid": "another of that name"}}

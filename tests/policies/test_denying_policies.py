@@ -91,23 +91,13 @@ class TestProtectedMetadata:
                 == []
             )
 
-    def test_namespace_owner_reference_may_change_its_api_version(self):
+    def test_all_but_agents_may_change_the_api_version_of_a_namespaces_owner(self):
         newer = {**PROFILE, "apiVersion": "kubeflow.org/v2"}
         old = build_namespace(ownerReferences=[PROFILE])
+        new = build_namespace(ownerReferences=[newer])
         for user in (ALICE, KIRO):
-            assert (
-                collect_denials(
-                    ALL,
-                    SimulatedRequest(
-                        user,
-                        "UPDATE",
-                        "namespaces",
-                        object=build_namespace(ownerReferences=[newer]),
-                        old=old,
-                    ),
-                )
-                == []
-            )
+            request = SimulatedRequest(user, "UPDATE", "namespaces", object=new, old=old)
+            assert bool(collect_denials(ALL, request)) == (user == KIRO)
         for other in ({**newer, "uid": "9"}, {**newer, "apiVersion": "other.org/v1"}):
             assert collect_denials(
                 ALL,

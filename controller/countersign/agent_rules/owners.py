@@ -41,12 +41,13 @@ def _get_group(owner: CelTerm) -> CelTerm:
 
 
 def _get_group_and_kind(owner: CelTerm) -> CelTerm:
-    return _get_group(owner) + "/" + owner.get_field("kind")
+    """The kind is in lower case, because the garbage collector accepts that spelling too."""
+    return _get_group(owner) + "/" + owner.get_field("kind").lower_ascii()
 
 
 def _is_workload(owner: CelTerm) -> CelTerm:
     return _get_group_and_kind(owner).is_in(
-        f"{kind.group or 'v1'}/{KINDS[kind].display_name}" for kind in RUNNING_KINDS
+        f"{kind.group or 'v1'}/{KINDS[kind].display_name.lower()}" for kind in RUNNING_KINDS
     )
 
 
@@ -58,7 +59,9 @@ def _is_lasting_custom_resource(owner: CelTerm) -> CelTerm:
     )
     # Our own kinds do not last: the operator deletes change requests, for example.
     excluded = (GROUP, *(each or "v1" for each in BUILT_IN_GROUPS))
-    return ~_get_group(owner).is_in(excluded) & ~is_ephemeral
+    # The garbage collector reads `/v1` as the core group, and `__internal` as any version.
+    has_group_and_version = owner.get_field("apiVersion").matches("[^/]+/[a-z0-9-]+")
+    return has_group_and_version & ~_get_group(owner).is_in(excluded) & ~is_ephemeral
 
 
 def _needs_check(owner: CelTerm) -> CelTerm:

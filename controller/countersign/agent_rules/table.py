@@ -138,7 +138,7 @@ _AGENT_RULES: Final = (
         ],
         "Agents may not add ownerReferences to existing objects, or to new objects that hold data: deleting the owner would delete these objects without approval. "
         "Retry without changing metadata.ownerReferences.",
-        data_deletion.GAINS_OWNER,
+        data_deletion.GAINS_OWNER_BY_AGENT,
         denies_in_audit=True,
     ),
     AgentRule(

@@ -135,7 +135,7 @@ def describe_data_deleted_with_object(kind: GroupResource, name: str) -> str:
 
 
 EPHEMERAL_OWNER_KINDS: Final = frozenset(
-    {"Pod", "Job.batch", "PipelineRun.tekton.dev", "TaskRun.tekton.dev", "Workflow.argoproj.io"}
+    {"pod", "job.batch", "pipelinerun.tekton.dev", "taskrun.tekton.dev", "workflow.argoproj.io"}
 )
 """What these kinds own is ephemeral, so Countersign does not follow ownerReferences to them."""
 

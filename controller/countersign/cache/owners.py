@@ -136,9 +136,11 @@ class OwnerResolver:
     async def _resolve_owner_reference(self, reference: JsonObject, namespace: str) -> Target:
         """Converts an ownerReference into a Target.
 
-        It looks up the kind's plural name with API discovery. Raises ApiError.
+        It looks up the kind's plural name with API discovery. Like the garbage collector, it
+        accepts a kind in lower case, and `/v1` for `v1`. Raises ApiError.
         """
-        served_in, kind = get_string(reference, "apiVersion"), get_string(reference, "kind")
+        served_in = get_string(reference, "apiVersion").removeprefix("/")
+        kind = get_string(reference, "kind")
         if not _API_VERSION.fullmatch(served_in):
             raise NotFoundError(HTTPStatus.NOT_FOUND, "not an API version")
         group, _, version = served_in.rpartition("/")
@@ -148,9 +150,9 @@ class OwnerResolver:
                 "resources",
             )
         for served in self._served[served_in]:
-            if get_string(served, "kind") == kind and "/" not in (
-                plural := get_string(served, "name")
-            ):
+            served_kind = get_string(served, "kind")
+            plural = get_string(served, "name")
+            if kind in (served_kind, served_kind.lower()) and "/" not in plural:
                 within = namespace if served.get("namespaced") else ""
                 return Target(
                     group,
@@ -189,16 +191,10 @@ def is_ephemeral_pvc(pvc: JsonObject) -> bool:
 
 
 def _is_ephemeral_owner(owner: JsonObject) -> bool:
-    """Looks up an ownerReference as KIND.GROUP, such as `Job.batch`, or as `Pod` without group."""
-    return (
-        ".".join(
-            filter(
-                None,
-                (get_string(owner, "kind"), get_string(owner, "apiVersion").rpartition("/")[0]),
-            )
-        )
-        in EPHEMERAL_OWNER_KINDS
-    )
+    """Looks up an ownerReference as KIND.GROUP, such as `job.batch`, or as `pod` without group."""
+    kind = get_string(owner, "kind").lower()
+    group = get_string(owner, "apiVersion").rpartition("/")[0]
+    return (f"{kind}.{group}" if group else kind) in EPHEMERAL_OWNER_KINDS
 
 
 def trim_to_ownership_fields(document: JsonObject) -> JsonObject:

@@ -3,6 +3,7 @@
 The API server evaluates them in CEL, and the webhook in Python.
 """
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -68,6 +69,19 @@ class CelTerm:
         return CelTerm(
             f"{quote_string_list(prefixes)}.exists(p, {self.cel}.startsWith(p))",
             lambda scope: self.evaluate(scope).startswith(prefixes),
+        )
+
+    def matches(self, pattern: str) -> "CelTerm":
+        """Whether the whole text matches. The pattern must mean the same in RE2 and in Python."""
+        return CelTerm(
+            f"{self.cel}.matches({quote_string(f'^({pattern})$')})",
+            lambda scope: re.fullmatch(pattern, self.evaluate(scope)) is not None,
+        )
+
+    def lower_ascii(self) -> "CelTerm":
+        # Unlike `str.lower`, `bytes.lower` changes only ASCII letters.
+        return CelTerm(
+            f"{self.cel}.lowerAscii()", lambda scope: self.evaluate(scope).encode().lower().decode()
         )
 
     def take_text_before(self, separator: str) -> "CelTerm":

@@ -6,6 +6,7 @@ Agents may not make these changes (agent_rules/table.py). People whose changes a
 approval for some (policies/webhooks/).
 """
 
+from functools import partial
 from typing import Final
 
 from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, has_field_changed, join_terms_with_or
@@ -28,21 +29,24 @@ def sets_non_retain_policy(policy_path: str) -> CelTerm:
     return has_non_retain_policy(NEW, policy_path) & (IS_NEW | has_field_changed(policy_path))
 
 
-def is_new_owner_reference(owner: CelTerm) -> CelTerm:
+def is_new_owner_reference(owner: CelTerm, *, by_agent: bool = False) -> CelTerm:
     """Whether an ownerReference is new in this request.
 
     `blockOwnerDeletion` and `controller` are ignored, since the garbage collector changes them. So
-    is the API version.
+    is the API version, which controllers upgrade. But an agent could hide an owner behind a version
+    in which Countersign cannot read it, such as `__internal`, and then delete that owner.
     """
+
+    def get_api(reference: CelTerm) -> CelTerm:
+        api_version = reference.get_field("apiVersion")
+        return api_version if by_agent else api_version.take_text_before("/")
 
     def is_same_owner(old: CelTerm) -> CelTerm:
         others = (
             ~old.get_field(member).equals(owner.get_field(member))
             for member in ("kind", "name", "uid")
         )
-        return old.get_field("apiVersion").take_text_before("/").equals(
-            owner.get_field("apiVersion").take_text_before("/")
-        ) & ~join_terms_with_or(*others)
+        return get_api(old).equals(get_api(owner)) & ~join_terms_with_or(*others)
 
     return IS_NEW | ~OLD.get_field(_OWNERS, []).exists("old", is_same_owner)
 
@@ -57,6 +61,7 @@ def _get_statefulset_end_ordinal(stateful_set: CelTerm) -> CelTerm:
 
 OWNERS: Final = NEW.get_field(_OWNERS, [])
 GAINS_OWNER: Final = OWNERS.exists("new", is_new_owner_reference)
+GAINS_OWNER_BY_AGENT: Final = OWNERS.exists("new", partial(is_new_owner_reference, by_agent=True))
 CLAIM_TEMPLATE_GAINS_OWNER: Final = NEW.get_field(_CLAIM_TEMPLATES, []).exists(
     "claim", lambda claim: claim.has_field(_OWNERS)
 ) & (IS_NEW | has_field_changed(_CLAIM_TEMPLATES))

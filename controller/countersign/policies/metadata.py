@@ -220,10 +220,11 @@ def build_new_owner_references_variable(cluster_config: ClusterConfig) -> Json:
         f"{kind} in {quote_string_list(cluster_config.owners)}",
     )
     allowed = join_with_and(IS_NAMESPACE, "!variables.agent", listed)
-    return build_variable(
-        "owners",
-        f"{OWNERS.cel}.filter(new, {is_new_owner_reference(make_variable_term('new')).cel} && {negate(allowed)})",
+    owner = make_variable_term("new")
+    is_new = make_variable_term("variables.agent").if_else(
+        is_new_owner_reference(owner, by_agent=True), is_new_owner_reference(owner)
     )
+    return build_variable("owners", f"{OWNERS.cel}.filter(new, {is_new.cel} && {negate(allowed)})")
 
 
 def build_no_new_owner_refs_validation(exemption_cel: str, message_prefix: str = "") -> Json:

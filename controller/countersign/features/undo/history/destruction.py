@@ -15,7 +15,7 @@ from countersign.features.undo.history.entry import WHOLE_OBJECT, ObjectLocation
 from countersign.features.undo.history.fields import compute_digest, diff_fields
 from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.document import JsonObject, get_string
-from countersign.policies.data_deletion import GAINS_OWNER
+from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
 
 _REPLICAS: Final = ["spec", "replicas"]
 _RESTARTED_AT: Final = [
@@ -83,7 +83,7 @@ def gains_owner(request: Request) -> bool:
     return (
         request.operation is Operation.UPDATE
         and not request.subresource
-        and bool(GAINS_OWNER.evaluate(build_cel_variables_for_request(request)))
+        and bool(GAINS_OWNER_BY_AGENT.evaluate(build_cel_variables_for_request(request)))
     )
 
 
