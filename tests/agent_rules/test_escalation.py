@@ -420,6 +420,26 @@ class TestPrivilegedServiceAccounts:
         )
         assert_allowed_everywhere(build_annotation_update("kubectl.kubernetes.io/restartedAt"))
 
+    @pytest.mark.parametrize(
+        ("resource", "field"),
+        [
+            ("scaledjobs.keda.sh", "jobTargetRef.template.spec.serviceAccount"),
+            ("scaledjobs.keda.sh", "jobTargetRef.template.spec.serviceAccountName"),
+            ("cronworkflows.argoproj.io", "workflowSpec.serviceAccountName"),
+            ("pipelineruns.tekton.dev", "taskRunTemplate.serviceAccountName"),
+            ("sparkapplications.sparkoperator.k8s.io", "driver.serviceAccount"),
+        ],
+    )
+    def test_field_that_the_controller_ignores_does_not_hide_the_account(self, resource, field):
+        plural, _, group = resource.partition(".")
+        spec = "known"
+        for key in reversed(field.split(".")):
+            spec = {key: spec}
+        workload = build_object(spec={"serviceAccountName": "weak", **spec})
+        assert_denied_everywhere(
+            build_labelled_request("CREATE", plural, workload, group=group), "ServiceAccount known"
+        )
+
     def test_custom_workload_without_service_account_is_treated_as_using_default(self):
         assert_denied_everywhere(
             build_labelled_request(

@@ -36,8 +36,12 @@ def with_metadata(**metadata):
     return {**PLAIN, "metadata": {"name": "x", **metadata}}
 
 
-def with_account(name, **spec):
-    return build_object(spec={"serviceAccountName": name, **spec})
+def with_account(name):
+    """Names the ServiceAccount wherever one of the custom workloads reads it."""
+    pod = {"serviceAccountName": name}
+    job = {"template": {"spec": pod}}
+    others = {"workflowSpec": pod, "jobTargetRef": job, "driver": {"serviceAccount": name}}
+    return build_object(spec={**pod, **job, **others})
 
 
 OWNED = with_metadata(

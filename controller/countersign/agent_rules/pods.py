@@ -21,16 +21,34 @@ _POD_SPEC_PATHS: Final = {
     "podtemplates": "template.spec",
     "cronjobs": "spec.jobTemplate.spec.template.spec",
 }
-_SERVICE_ACCOUNT_PATHS: Final = (
-    "spec.serviceAccountName",
-    "spec.template.spec.serviceAccountName",
-    # the old name of `serviceAccountName`, which the API server still accepts
-    "spec.template.spec.serviceAccount",
-    "spec.taskRunTemplate.serviceAccountName",
-    "spec.workflowSpec.serviceAccountName",
-    "spec.jobTargetRef.template.spec.serviceAccountName",
-    "spec.driver.serviceAccount",
-)
+# In a pod template, the API server still accepts `serviceAccount` for `serviceAccountName`.
+_SERVICE_ACCOUNT_PATHS: Final = {
+    ("cronworkflows",): ("workflowSpec.serviceAccountName",),
+    ("pipelineruns",): ("taskRunTemplate.serviceAccountName", "serviceAccountName"),
+    ("rollouts", "services"): ("template.spec.serviceAccountName", "template.spec.serviceAccount"),
+    ("scaledjobs",): (
+        "jobTargetRef.template.spec.serviceAccountName",
+        "jobTargetRef.template.spec.serviceAccount",
+    ),
+    ("sparkapplications",): ("driver.serviceAccount",),
+}
+"""Where in its spec a custom resource names its ServiceAccount, if not in `serviceAccountName`."""
+
+
+def _select_custom_account() -> CelTerm:
+    """Reads only the kind's own fields, since a CRD may keep fields that its controller ignores."""
+    found = _select_first_account("serviceAccountName")
+    for resources, paths in _SERVICE_ACCOUNT_PATHS.items():
+        found = RESOURCE.is_in(resources).if_else(_select_first_account(*paths), found)
+    return found
+
+
+def _select_first_account(*paths: str) -> CelTerm:
+    found = make_constant_term("default")
+    for path in reversed(paths):
+        name = NEW.get_field(f"spec.{path}")
+        found = name.equals("").if_else(found, name)
+    return found
 
 
 def _select_pod_spec(workload: CelTerm) -> CelTerm:
@@ -107,11 +125,7 @@ Scaling, labelling and restarting do not count.
 """
 ACCOUNT: Final = POD.get_field("serviceAccountName", "default")
 """The pod's ServiceAccount. The API server omits an empty name, which means `default`."""
-CUSTOM_ACCOUNT: Final = reduce(
-    lambda rest, path: NEW.get_field(path).equals("").if_else(rest, NEW.get_field(path)),
-    reversed(_SERVICE_ACCOUNT_PATHS),
-    make_constant_term("default"),
-)
+CUSTOM_ACCOUNT: Final = _select_custom_account()
 """The ServiceAccount that a custom resource of Tekton, Argo, Flux, Knative or a similar tool names.
 """
 
