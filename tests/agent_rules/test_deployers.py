@@ -11,6 +11,7 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.deployers import HELM_RELEASES, SOURCES, FluxReference, parse_flux_consumer
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.agent_rules._approved_access import grant_permission
@@ -192,6 +193,16 @@ def test_changing_a_flux_source_is_checked_against_the_most_privileged_object_th
     assert (
         send_write(harness, "gitrepositories", None, build_generation(1)).reason is Reason.FORBIDDEN
     )
+
+
+@pytest.mark.parametrize(("namespace", "source"), [("payments", {}), ("other", GIT)])
+def test_helm_release_uses_the_chart_that_flux_generates_for_it(namespace, source):
+    release = {
+        "metadata": {"namespace": namespace, "name": "web"},
+        "spec": {"chart": {"spec": {"sourceRef": {"kind": "Bucket", "name": "b", **source}}}},
+    }
+    chart = FluxReference(SOURCES["HelmChart"], "payments", f"{namespace}-web")
+    assert chart in parse_flux_consumer(HELM_RELEASES, release).sources
 
 
 GENERATED = {"kind": "ExternalArtifact", "name": "bundle"}

@@ -93,6 +93,10 @@ def parse_flux_consumer(kind: GroupResource, document: JsonObject) -> FluxSource
         {"kind": "GitRepository", "name": get_string(each, "repository", "name")}
         for each in get_list(spec, "include")
     ]
+    if chart_source := get_mapping(spec, "chart", "spec", "sourceRef"):
+        # Flux generates this HelmChart in the source's namespace, and installs what it builds.
+        chart_name = f"{namespace}-{get_name(document)}"
+        named.append({**chart_source, "kind": "HelmChart", "name": chart_name})
     outputs = frozenset[FluxReference]()
     if kind == _GENERATORS:
         named += get_list(spec, "sources")
