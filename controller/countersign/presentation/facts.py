@@ -129,6 +129,8 @@ def describe_deletion(change_request: RequestView, now: datetime) -> Fact:
         lines.append((Strong(what), " ", *_describe_data_recovery(recoverability)))
     elif not recoverability.is_known:
         lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
+    if pvc := describe_volume_pvc(change_request):
+        lines.append(pvc)
     if recoverability.lost:
         lines.append((PERMANENTLY_LOST, f" {'; '.join(recoverability.lost)}."))
     if (
@@ -138,6 +140,13 @@ def describe_deletion(change_request: RequestView, now: datetime) -> Fact:
     ):
         lines += _describe_object_recovery(change_request, recoverability)
     return Fact("Deleted" if change_request.outcome == Outcome.EXECUTED else DELETES, lines)
+
+
+def describe_volume_pvc(change_request: RequestView) -> Line:
+    """Says whose data a PersistentVolume holds, which a name such as `pvc-UID` does not show."""
+    if not change_request.volume_pvc:
+        return ()
+    return (f"Volume of PVC {change_request.volume_pvc}.",)
 
 
 def _describe_data_recovery(recoverability: Recoverability) -> Line:

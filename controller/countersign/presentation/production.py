@@ -66,5 +66,7 @@ def _list_signs_of_production(change_request: RequestView) -> Iterator[tuple[str
         yield "its name", ""
     if looks_like_production(target.namespace):
         yield "the name of its namespace", ""
+    if looks_like_production(change_request.volume_pvc):
+        yield f"its PVC {change_request.volume_pvc}", ""
     for environment in filter(looks_like_production, change_request.environments):
         yield "ProtectedEnvironment", environment

@@ -198,6 +198,11 @@ class RequestView(NamedTuple):
         return self.operation == "DELETE" and not self.target.is_countersign_resource
 
     @property
+    def volume_pvc(self) -> str:
+        """`NAMESPACE/NAME` of the PVC that the target, a PersistentVolume, is or was bound to."""
+        return next((loss.claim for loss in self.losses.items if loss.claim), "")
+
+    @property
     def is_scale_to_zero(self) -> bool:
         return (
             self.operation == "UPDATE"

@@ -2,18 +2,21 @@
 
 from collections.abc import Collection
 from datetime import datetime
+from typing import Final
 
 from countersign.presentation.contents import (
     describe_secrets,
     may_namespace_contain_only_secrets,
     summarize_namespace_objects,
 )
-from countersign.presentation.facts import PERMANENTLY_LOST
+from countersign.presentation.facts import PERMANENTLY_LOST, describe_volume_pvc
 from countersign.presentation.kinds import RequestKind, find_kind
 from countersign.presentation.recoverability import Recoverability, assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.text import Alert, Line, Strong, truncate
 from countersign.presentation.warnings import list_warnings
+
+_MAX_LOSS_LENGTH: Final = 40
 
 
 def list_warning_headlines(change_request: RequestView, now: datetime) -> list[str]:
@@ -51,6 +54,8 @@ def summarize_effect_of_change(
         if recoverability.are_objects_restorable:
             restorable = f", restorable {recoverability.deadline}"
         parts.append(f"{objects or 'No workloads or Services'}{restorable}.")
+    if pvc := describe_volume_pvc(change_request):
+        parts += [" ", *pvc]
     if lost := [loss for loss in recoverability.lost if loss not in shared_losses]:
         separator = " " if parts else ""
         parts += [separator, PERMANENTLY_LOST, f" {'; '.join(lost)}."]
@@ -90,10 +95,16 @@ def format_effect_for_table_cell(change_request: RequestView, now: datetime) -> 
         parts.append(Alert("not counted"))
     elif not recoverability.is_irreversible:
         parts.append("restorable")
-    elif recoverability.deadline:
-        parts.append(Alert("partly lost"))
-    else:
+    elif recoverability.are_disks_retained and not recoverability.lost:
+        parts.append("disk not deleted")
+    elif recoverability.is_data_lost or not recoverability.deadline:
         parts.append(Alert("permanently lost"))
+    else:
+        if recoverability.data:
+            parts.append("restorable; ")
+        first = truncate(recoverability.lost[0], _MAX_LOSS_LENGTH)
+        more = " and more" if recoverability.lost[1:] else ""
+        parts.append(Alert(f"lost: {first}{more}"))
     if may_namespace_contain_only_secrets(change_request):
         parts += [", ", Alert("Secrets unknown")]
     return tuple(parts)

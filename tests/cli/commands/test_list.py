@@ -65,8 +65,8 @@ def test_requests_that_the_user_can_approve_are_listed_first(listed):
     desk.set_status(PAYMENTS, **build_reviewed_status("Serving", lost="load balancer payments/web"))
     assert listed(desk).splitlines() == [
         "Waiting for you, bob:",
-        "NAME                                USAGE   DELETES      REQUESTER  REASON  APPROVALS  EXPIRES",
-        "delete-namespace-payments-00000000  In use  partly lost  kiro       -       0 of 1     24h",
+        "NAME                                USAGE   DELETES                           REQUESTER  REASON  APPROVALS  EXPIRES",
+        "delete-namespace-payments-00000000  In use  lost: load balancer payments/web  kiro       -       0 of 1     24h",
         "",
         "To review it:",
         "  countersign approve delete-namespace-payments-00000000",
