@@ -70,8 +70,8 @@ def play(monkeypatch):
 
     def play(accident, failing=None, error=TIMEOUT):
         cluster = OperatorCluster(monkeypatch)
-        options = accident(cluster)
-        return observe(cluster, lambda: cluster.undo(**options, privileged=True), failing, error)
+        options = {"privileged": True} | accident(cluster)
+        return observe(cluster, lambda: cluster.undo(**options), failing, error)
 
     return play
 
@@ -123,6 +123,21 @@ def upgrade_release(cluster):
     return {}
 
 
+def select_the_end_of_an_upgrade(cluster):
+    upgrade_release(cluster)
+    deployed = build_helm_revision(2, "deployed")
+    cluster.update(deployed, metadata=deployed["metadata"], data=deployed["data"])
+    return {"since": cluster.time}
+
+
+def decline_a_part_of_an_upgrade(cluster):
+    settings = cluster.create(build("ConfigMap", "settings", metadata=annotate()))
+    upgrade_release(cluster)
+    cluster.update(settings, data={"a": "2"})
+    cluster.delete(cluster.create(build("ConfigMap", "auth", "kube-system", metadata=annotate())))
+    return {"privileged": False}
+
+
 def reinstall_release(cluster):
     delete(cluster, cluster.create(build("ConfigMap", "old", metadata=annotate())))
     delete(cluster, cluster.create(build_helm_revision(1, "uninstalling")))
@@ -135,6 +150,10 @@ def uninstall_operator(cluster):
     cluster.add_ledger("bank")
     cluster.uninstall()
     return PRUNE
+
+
+def decline_the_definition(cluster):
+    return uninstall_operator(cluster) | {"privileged": False}
 
 
 def lose_service_of_webhook(cluster):
@@ -176,7 +195,10 @@ def prune_operator_and_object(cluster):
         (delete_deployer, 1),
         (delete_dependent_after_a_denial, 0),
         (upgrade_release, 0),
+        (select_the_end_of_an_upgrade, 0),
+        (decline_a_part_of_an_upgrade, 1),
         (reinstall_release, 1),
+        (decline_the_definition, 1),
         (uninstall_operator, 0),
         (lose_service_of_webhook, 1),
         (strand_object, 1),

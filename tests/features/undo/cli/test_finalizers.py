@@ -256,6 +256,23 @@ def test_slow_deletion_is_awaited_while_its_operator_has_a_pod(cluster, ledger, 
     assert "deletionTimestamp" not in cluster.read(ledger)["metadata"]
 
 
+@pytest.mark.parametrize(
+    ("phase", "minutes", "seconds_waited"),
+    [("Running", 0, 120), ("Running", 3, 10), ("Pending", 0, 10)],
+)
+def test_pod_with_a_wildcard_is_awaited_only_for_a_new_deletion(
+    cluster, ledger, phase, minutes, seconds_waited
+):
+    change(cluster, "ClusterRole", rules=[EVERYTHING])
+    spec = {"serviceAccountName": "operator"}
+    cluster.create(build("Pod", "operator", spec=spec, status={"phase": phase}))
+    cluster.delete_definition()
+    cluster.time += timedelta(minutes=minutes)
+    sleeps = count_sleeps(cluster)
+    assert (cluster.undo(CRD, privileged=True), len(sleeps) / 2) == (1, seconds_waited)
+    assert cluster.shown.count(RUNBOOK) == 1
+
+
 def test_every_lost_kind_is_named(cluster):
     names = [f"kind{number}s.example.com" for number in range(8)]
     definitions = [cluster.create(build(DEFINITION, name, "")) for name in names]

@@ -198,6 +198,16 @@ def select_new_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
     ]
 
 
+def select_reverted_upgrades(steps: Iterable[UndoStep]) -> list[UndoStep]:
+    """Returns the steps that delete a revision, or would if they could read the PVCs."""
+    return [
+        step
+        for step in steps
+        if step.revision
+        and (step.action is UndoAction.DELETE or StepCause.MAY_OWN_CLAIMS in step.causes)
+    ]
+
+
 def adjust_steps_for_release(
     steps: Sequence[UndoStep], release: str, live_revisions: Sequence[JsonObject] | None
 ) -> list[UndoStep]:
@@ -295,9 +305,7 @@ def skip_with_whole_upgrades(
 
     So no upgrade is reverted only in part.
     """
-    reverted = {
-        each.release for each in steps if each.revision and each.action is UndoAction.DELETE
-    }
+    reverted = {revision.release for revision in select_reverted_upgrades(steps)}
     releases = reverted & {each.release for each in steps if each.place in obstacles}
     steps = [
         step.skip(obstacles[step.place]) if step.place in obstacles else step for step in steps

@@ -48,10 +48,13 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
 def _merge_steps(
     steps: Sequence[UndoStep], wider: Sequence[UndoStep], upgrades: Sequence[HelmUpgrade]
 ) -> list[UndoStep]:
-    """Of `wider`, it takes only the objects of the releases whose new revisions are genuine."""
+    """Of `wider`, it takes only the objects of the releases whose new revisions are genuine.
+
+    An object that cannot be read may be one of them.
+    """
     revisions = {upgrade.creation.place for upgrade in upgrades}
     releases = {step.release for step in wider if step.revision and step.place in revisions}
-    of_releases = [step for step in wider if step.release in releases]
+    of_releases = [step for step in wider if step.release in releases or step.has_read_failed]
     places = {step.place for step in of_releases}
     return [*of_releases, *(step for step in steps if step.place not in places)]
 

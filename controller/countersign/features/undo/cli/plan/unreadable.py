@@ -1,48 +1,60 @@
 """Skips the steps that might be wrong, because a server's error hides another step's object."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
+from countersign.features.undo.cli.plan.helm import select_reverted_upgrades
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.cascades import Cascades
-from countersign.features.undo.history.entry import DELETE, ObjectLocation
+from countersign.features.undo.history.entry import ObjectLocation
 
 
 def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]:
     """These steps depend on an object that cannot be read:
 
-    1. Those for what was deleted with it, since its own deletion may have been denied.
-    2. Those of a Helm release of which it is a revision, since that may have been installed again.
-       Likewise those of an upgrade in its namespace, which is reverted as a whole or not at all.
-    3. The replacement of a PVC that it may use.
+    1. Those of a Helm release of which it is a revision, since that may have been installed again.
+       Likewise those of an upgrade of which it may be a part, which is reverted only as a whole.
+    2. The replacement of a PVC that it may use.
+    3. Those for what was deleted with it or with those, since that deletion may have been denied.
     """
     unread = [step for step in steps if step.has_read_failed]
     if not unread:
         return list(steps)
-    cascades = Cascades(change.entry for step in steps for change in step.changes)
-    upgrades = [step for step in steps if step.revision and step.action is UndoAction.DELETE]
-    by_effect: dict[ObjectLocation, ObjectLocation] = {}
-    by_release: dict[str, ObjectLocation] = {}
-    workloads: dict[str, ObjectLocation] = {}
-    for step in unread:
-        # 1.
-        deletions = [change.entry for change in step.changes if change.entry.operation == DELETE]
-        for effect in cascades.expand(deletions):
-            by_effect[effect.place] = step.place
-        # 2.
-        for revision in (step, *upgrades):
-            if revision.revision and step.place.namespace in ("", revision.place.namespace):
+    # 1.
+    by_release = {step.release: step.place for step in unread if step.revision}
+    for revision in select_reverted_upgrades(steps):
+        began = revision.changes[0].entry.at
+        for step in unread:
+            if step.changes[-1].entry.at >= began:
                 by_release[revision.release] = step.place
-        # 3.
-        if step.place.group == "apps":
-            workloads[step.place.namespace] = step.place
+    # 2.
+    workloads = {step.place.namespace: step.place for step in unread if step.place.group == "apps"}
+    causes = {step.place: step.place for step in unread}
+    for step in steps:
+        replaces_claim = step.is_claim and step.action is UndoAction.REPLACE
+        if step.release in by_release:
+            causes[step.place] = by_release[step.release]
+        elif replaces_claim and step.place.namespace in workloads:
+            causes[step.place] = workloads[step.place.namespace]
+    # 3.
+    causes = _find_effects(steps, causes) | causes
+    return [_skip_if_it_writes(step, causes.get(step.place)) for step in steps]
 
-    def check(step: UndoStep) -> UndoStep:
-        cause = by_effect.get(step.place) or by_release.get(step.release)
-        if step.is_claim and step.action is UndoAction.REPLACE:
-            cause = cause or workloads.get(step.place.namespace)
-        if cause and step.writes:
-            return step.skip(StepCause.DEPENDS_ON_UNREAD.of(cause.display_name))
-        return step
 
-    return list(map(check, steps))
+def _find_effects(
+    steps: Sequence[UndoStep], causes: Mapping[ObjectLocation, ObjectLocation]
+) -> dict[ObjectLocation, ObjectLocation]:
+    """Gives what was deleted with an object that object's cause."""
+    cascades = Cascades(change.entry for step in steps for change in step.changes)
+    effects = {}
+    for deletion in cascades.deletions.values():
+        if deletion.place in causes:
+            for effect in cascades.expand([deletion]):
+                effects[effect.place] = causes[deletion.place]
+    return effects
+
+
+def _skip_if_it_writes(step: UndoStep, cause: ObjectLocation | None) -> UndoStep:
+    if cause and step.writes:
+        return step.skip(StepCause.DEPENDS_ON_UNREAD.of(cause.display_name))
+    return step

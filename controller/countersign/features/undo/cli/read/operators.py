@@ -100,7 +100,8 @@ class Operators:
     def may_all_be_finalized(self, held: Sequence[HeldObject], now: datetime) -> bool:
         """Whether each object has a pod that may be its operator. It is true if that is unknown.
 
-        Most clusters have some pod with a wildcard, so that counts only while the deletion is new.
+        Most clusters have some pod with a wildcard, so that counts only if it runs, and the deletion
+        is new.
         """
         if self.unreadable:
             return True
@@ -109,23 +110,28 @@ class Operators:
             account = (get_service_account_namespace(username), username.rpartition(":")[2])
             if account[0] and (grants := self.list_grants_of_account(*account)):
                 accounts[account] = grants
-        may_have_pod = cache(self._may_have_pod)
-        for found in held:
-            is_new = now - found.since < _LONGEST_USUAL_FINALIZER
-            if not any(
-                may_update(grants, found, by_wildcard=is_new) and may_have_pod(*account)
-                for account, grants in accounts.items()
-            ):
-                return False
-        return True
+        list_phases = cache(self._list_phases_of_pods)
 
-    def _may_have_pod(self, namespace: str, account: str) -> bool:
-        path = ObjectLocation("", "v1", "pods", namespace, "").collection_path
-        selector = f"spec.serviceAccountName={account}"
+        def may_be_operator(account: tuple[str, str], found: HeldObject) -> bool:
+            if may_update(accounts[account], found, by_wildcard=False):
+                return bool(list_phases(*account) - {"Succeeded", "Failed"})
+            is_new = now - found.since < _LONGEST_USUAL_FINALIZER
+            may_be_wildcard = is_new and may_update(accounts[account], found, by_wildcard=True)
+            return may_be_wildcard and "Running" in list_phases(*account)
+
         try:
-            return any(map(_may_run, list_all_pages(self._cluster, path, fieldSelector=selector)))
+            return all(
+                any(may_be_operator(account, found) for account in accounts) for found in held
+            )
         except KubectlError:
             return True
+
+    def _list_phases_of_pods(self, namespace: str, account: str) -> set[str]:
+        path = ObjectLocation("", "v1", "pods", namespace, "").collection_path
+        pods = list_all_pages(
+            self._cluster, path, fieldSelector=f"spec.serviceAccountName={account}"
+        )
+        return {get_string(pod, "status", "phase") for pod in pods if not is_terminating(pod)}
 
 
 def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) -> bool:
@@ -152,9 +158,3 @@ def _updates_custom_resources(rule: PolicyRule) -> bool:
 def _binds_accounts(binding: Binding) -> bool:
     has_group = any(group.startswith(_GROUPS_OF_ACCOUNTS) for group in binding.groups)
     return has_group or any(map(get_service_account_namespace, binding.users))
-
-
-def _may_run(pod: JsonObject) -> bool:
-    return not (
-        is_terminating(pod) or get_string(pod, "status", "phase") in ("Succeeded", "Failed")
-    )
