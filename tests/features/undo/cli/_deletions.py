@@ -2,6 +2,7 @@
 
 import re
 
+from countersign.api.names import API_VERSION
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.kube.document import get_owner_uids
 from tests.features.undo.cli._history import (
@@ -13,6 +14,13 @@ from tests.support.objects import NOW
 
 SHOP = build("Namespace", "shop", "")
 PRUNE = {"namespace": "shop", "by": "argo", "since": NOW}
+
+
+def record_always(cluster, **namespaces):
+    spec = {"protectFrom": "Agents", "recordDeletions": "Always", "namespaces": namespaces}
+    cluster.create(
+        build("ProtectedEnvironment", "all", "", spec=spec) | {"apiVersion": API_VERSION}
+    )
 
 
 def create(cluster, name, kind="Secret", owner=None, by="", value="b2xk"):

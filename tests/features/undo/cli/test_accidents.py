@@ -15,6 +15,7 @@ from tests.features.undo.cli._deletions import (
     delete,
     list_names,
     list_rows,
+    record_always,
 )
 from tests.features.undo.cli._history import HistoryCluster, build
 from tests.support.objects import HOUR, NOW
@@ -136,6 +137,7 @@ def test_name_that_matches_nothing_to_undo_fails_but_an_empty_filter_does_not(cl
     cluster.delete(key, by="")  # as with its CRD, which no webhook sees
     with pytest.raises(CountersignError, match="matches 'shop/key'"):
         cluster.undo("shop/key")
+    record_always(cluster)
     assert cluster.undo(**EVERYTHING | {"since": cluster.now()}) == 0
 
 

@@ -1,5 +1,6 @@
 """An application comes back with its cluster-scoped objects, and with nobody else's."""
 
+import json
 import re
 
 import pytest
@@ -13,13 +14,14 @@ from tests.features.undo.cli._deletions import (
     list_deletions,
     list_rows,
 )
-from tests.features.undo.cli._history import build, build_helm_revision
+from tests.features.undo.cli._history import build, build_helm_revision, refer_to
 from tests.features.undo.cli._operators import (
     SERVICE,
     OperatorCluster,
     annotate,
     build_webhook,
 )
+from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import HOUR
 
 OUTSIDE = [
@@ -55,11 +57,61 @@ def test_namespace_brings_what_its_deleter_has_deleted_with_it(cluster):
     assert (cluster.undo("shop", privileged=True), cluster.list_absent()) == (0, [])
 
 
-def test_helm_annotations_count_whoever_has_deleted_the_object(cluster):
+def test_helm_annotations_count_if_a_controller_has_deleted_the_object(cluster):
     cluster.install(with_helm=True)
     cluster.uninstall(keep=["ClusterRole"])
-    cluster.delete_cluster_object(cluster.parts["ClusterRole"], "erin")
+    cluster.delete_cluster_object(cluster.parts["ClusterRole"], "system:serviceaccount:flux:helm")
     assert (cluster.undo(**PRUNE, privileged=True), cluster.list_absent()) == (0, [])
+
+
+class TestAnotherPersonsDeletion:
+    @pytest.mark.parametrize("selection", [PRUNE, PRUNE | {"by": "", "all_deletions": True}])
+    def test_it_is_only_named_with_its_deleter_and_its_command(self, cluster, selection):
+        cluster.install(with_helm=True)
+        cluster.delete_cluster_object(cluster.parts["ClusterRoleBinding"], "sam")
+        cluster.uninstall(keep=["ClusterRoleBinding"])
+        for dry_run in (True, False):
+            assert cluster.undo(**selection, privileged=True, dry_run=dry_run) == 0
+            advice = re.search(r"operator, because sam deleted it.*\n.* undo (.*)", cluster.shown)
+            assert advice
+        assert cluster.list_absent() == ["ClusterRoleBinding"]
+        assert (cluster.undo(advice[1], privileged=True), cluster.list_absent()) == (0, [])
+        assert (cluster.undo(**selection), "sam deleted" in cluster.shown) == (0, False)
+
+    def test_undo_fails_if_the_release_needs_it(self, cluster):
+        role = cluster.create(build("ClusterRole", "all", "", metadata=annotate()))
+        cluster.delete_cluster_object(role, "sam")
+        revision = build_helm_revision(1, "deployed", manifest=json.dumps(role))
+        delete(cluster, cluster.create(revision))
+        assert (cluster.undo(**PRUNE, privileged=True), cluster.read(role)) == (1, {})
+        assert "would reverse their deletion" in cluster.shown.splitlines()[-1]
+
+    def test_it_does_not_follow_a_needed_account_that_the_same_person_deleted(self, cluster):
+        cluster.install()
+        delete(cluster, cluster.parts["ServiceAccount"], "sam")
+        cluster.delete_cluster_object(cluster.parts["ClusterRoleBinding"], "sam")
+        spec = {"template": {"spec": {"serviceAccountName": "operator"}}}
+        cluster.delete(cluster.create(build("Deployment", "web", spec=spec)))
+        assert (cluster.undo(privileged=True), cluster.list_absent()) == (0, ["ClusterRoleBinding"])
+
+    def test_an_earlier_copy_does_not_reverse_it(self, cluster):
+        cluster.install()
+        cluster.uninstall(keep=["CustomResourceDefinition"])
+        cluster.time += HOUR
+        cluster.delete_cluster_object(cluster.create(cluster.parts["ClusterRole"]), "sam")
+        cluster.undo(**PRUNE, privileged=True)
+        assert cluster.list_absent() == ["ClusterRole"]
+
+    def test_it_includes_what_kubernetes_deleted_with_it(self, cluster):
+        cluster.install(with_helm=True)
+        binding = cluster.parts["ClusterRoleBinding"]
+        owner = cluster.create(build("ClusterRole", "owner", ""))
+        cluster.update(binding, by="", metadata={"ownerReferences": [refer_to(owner)]})
+        cluster.delete_cluster_object(owner, "sam")
+        cluster.delete_cluster_object(binding, COLLECTOR)
+        cluster.uninstall(keep=["ClusterRoleBinding"])
+        assert (cluster.undo(**PRUNE, privileged=True), cluster.read(binding)) == (0, {})
+        assert "operator, because sam deleted it" in cluster.shown
 
 
 @pytest.mark.parametrize("kind", ["ClusterRole", "ClusterRoleBinding"])
@@ -81,6 +133,28 @@ def test_earlier_deletion_does_not_join(cluster, with_helm):
     cluster.time += HOUR
     cluster.uninstall(keep=OUTSIDE)
     assert (cluster.undo(**PRUNE, privileged=True), cluster.list_absent()) == (0, OUTSIDE)
+
+
+@pytest.mark.parametrize(
+    ("selector", "deleter", "returns"),
+    [
+        ({"matchLabels": {"part": "yes"}}, "argo", True),
+        ({"matchExpressions": [{"key": "part", "operator": "Exists"}]}, "argo", True),
+        ({"matchExpressions": [{"key": "part", "operator": "Forged"}]}, "argo", False),
+        ({"matchLabels": {"part": "no"}}, "argo", False),
+        ({"matchLabels": {"part": "yes"}}, "system:serviceaccount:ci:other", False),
+    ],
+)
+def test_aggregated_role_returns_with_the_same_requesters_parts(
+    cluster, selector, deleter, returns
+):
+    cluster.install()
+    rule = {"clusterRoleSelectors": [{"matchLabels": {"other": "yes"}}, selector]}
+    cluster.update(cluster.parts["ClusterRole"], by="", aggregationRule=rule)
+    part = cluster.create(build("ClusterRole", "part", "", metadata={"labels": {"part": "yes"}}))
+    cluster.delete_cluster_object(part, deleter)
+    cluster.uninstall()
+    assert (cluster.undo(**PRUNE, privileged=True), bool(cluster.read(part))) == (0, returns)
 
 
 def test_one_object_of_a_release_does_not_bring_the_others(cluster):

@@ -6,6 +6,7 @@ import pytest
 
 from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.kube.document import get_uid
+from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._agents import ACCOUNT, register
 from tests.features.undo.cli._deletions import delete_namespace
 from tests.features.undo.cli._history import RBAC, build, build_binding
@@ -116,3 +117,42 @@ def test_previous_tenants_disk_is_bound_with_consent(shop, consent):
     volume = add_previous_tenants_disk(shop, {"uid": "old"})
     delete_namespace_that_mounts_the_disk(shop)
     assert (shop.undo("shop", **consent), shop.get_bound_pvcs()) == (0, {"data-0": volume})
+
+
+@pytest.mark.parametrize("is_deleted_again", [False, True], ids=["recreated", "mixed"])
+def test_dry_run_restores_nothing_if_declining_a_namespace_stops_the_undo(shop, is_deleted_again):
+    shop.add_namespace("bank")
+    shop.add_deleted_configmap(namespace="bank")
+    service = shop.create(build("Service", "db"))
+    shop.approve_deletion(service)
+    shop.delete(service)
+    namespace = shop.add_namespace("shop")
+    shop.add_deleted_configmap()
+    if is_deleted_again:
+        shop.delete(namespace, by="")
+    assert shop.undo(dry_run=True) == 1
+    assert "Dry run: 0 to restore" in shop.shown
+    assert ("Several namespaces" in shop.shown) == is_deleted_again
+    with pytest.raises(CountersignError, match="--into-existing"):
+        shop.undo()
+    assert shop.calls == []
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+@pytest.mark.parametrize(
+    ("old", "live", "is_warned"),
+    [
+        ("LoadBalancer", None, True),
+        ("LoadBalancer", "ClusterIP", True),
+        ("LoadBalancer", "LoadBalancer", False),
+        ("ClusterIP", None, False),
+    ],
+)
+def test_new_load_balancer_may_have_another_address(shop, old, live, is_warned, dry_run):
+    service = shop.create(build("Service", "edge", spec={"type": old, "selector": {"app": "old"}}))
+    if live:
+        shop.update(service, spec={"type": live, "selector": {"app": "new"}})
+    else:
+        shop.delete(service)
+    assert shop.undo(dry_run=dry_run) == 0
+    assert ("shop/edge may get another address" in shop.shown) == is_warned

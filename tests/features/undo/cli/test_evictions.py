@@ -9,7 +9,13 @@ from countersign.features.undo.cli.doctor import check_undo
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time, render_time_microseconds
 from tests.cli.commands._team import build_environment
-from tests.features.undo.cli._deletions import PRUNE, create, delete, delete_namespace
+from tests.features.undo.cli._deletions import (
+    PRUNE,
+    create,
+    delete,
+    delete_namespace,
+    record_always,
+)
 from tests.features.undo.cli._history import STORE, HistoryCluster, build
 from tests.features.undo.cli._released import Cluster
 from tests.features.undo.history._recorded import COLLECTOR
@@ -44,6 +50,7 @@ def evict(cluster, pool, key, at=NOW + HOUR):
     ],
 )
 def test_filter_of_which_no_entry_is_left(cluster, pool, key, choice, status):
+    record_always(cluster)
     evict(cluster, pool, key)
     assert (cluster.undo(**choice), "evicted" in cluster.shown) == (status, bool(status))
 

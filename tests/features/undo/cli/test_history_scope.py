@@ -13,7 +13,7 @@ from countersign.features.undo.cli.read.history import (
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.kube.document import get_owner_uids, get_uid
 from countersign.kube.errors import CountersignError
-from tests.features.undo.cli._deletions import PRUNE, create, delete, list_deletions
+from tests.features.undo.cli._deletions import PRUNE, create, delete, list_deletions, record_always
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build, build_helm_revision, refer_to
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import NOW
@@ -94,6 +94,7 @@ def test_undo_in_one_namespace_reads_no_other_and_nothing_after_a_write(shop, re
         with pytest.raises(CountersignError, match="no deletion of a namespace"):
             shop.undo(name)
     elif name == "nothing":
+        record_always(shop)
         assert shop.undo(namespace="shop", by="nobody") == 0
     elif name:
         assert shop.undo({"CHANGE": change, "RECORD": record}.get(name, name)) == 0

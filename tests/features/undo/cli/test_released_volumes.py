@@ -82,6 +82,38 @@ def test_existing_pvc_needs_replace_and_its_disk_keeps_its_saved_policy(cluster)
     assert (cluster.get_bound_pvcs(), cluster.patches) == ({"data-0": original}, {})
 
 
+def test_old_volume_is_free_before_a_controller_can_create_the_replaced_pvc(cluster, monkeypatch):
+    original = cluster.add_released_disk()
+    cluster.namespace("shop", uid="old")
+    cluster.add_bound_disk()
+    send = cluster.send_raw_request
+
+    def send_and_recreate(verb, path, document=None):
+        answer = send(verb, path, document)
+        if verb == "delete" and "dryRun" not in path:
+            cluster.add_bound_disk(uid="third")
+            if "uid" not in cluster.objects["persistentvolumes", "", original]["spec"]["claimRef"]:
+                del cluster.objects["persistentvolumeclaims", "shop", "data-0"]["spec"][
+                    "volumeName"
+                ]
+                cluster.run_controllers()
+        return answer
+
+    monkeypatch.setattr(cluster, "send_raw_request", send_and_recreate)
+    assert cluster.undo("shop", yes=True, replace=True, accept_loss=True) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": original}
+
+
+def test_newer_pvc_stays_if_the_operator_does_not_free_the_old_volume(cluster):
+    cluster.add_released_disk()
+    cluster.namespace("shop", uid="old")
+    cluster.add_bound_disk()
+    cluster.operator_works = False
+    with pytest.raises(CountersignError, match="operator is running"):
+        cluster.undo("shop", yes=True, replace=True, accept_loss=True)
+    assert cluster.get_bound_pvcs() == {"data-0": "new-data-0"}
+
+
 def test_approved_deletion_of_the_namespace_comes_first_and_mentions_other_disks(cluster):
     cluster.add_retained_deletion("shop", claims=1, number=3)
     other = cluster.add_released_disk(claim="logs")

@@ -54,6 +54,7 @@ from countersign.features.undo.cli.verify.judge import forecast, judge, judge_re
 from countersign.features.undo.cli.verify.outside import find_lost_objects_of_definitions
 from countersign.features.undo.cli.verify.steps import StepResult, verify_steps
 from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
+from countersign.features.undo.cli.verify.unrecorded import find_unrecorded_namespace
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
 from countersign.features.undo.cli.waiting import wait_for_blockers
 from countersign.features.undo.history.entry import ObjectLocation
@@ -86,14 +87,17 @@ def undo_changes(
         selection = selection._replace(history=context.reader.read(selection.history.scope))
         plan = build_plan(context, selection)
     evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
+    unrecorded = list(find_unrecorded_namespace(context, plan.history, wanted))
     if not (plan.changes or selection.records or evicted):
         if wanted.names:
             raise build_unknown_name_error(wanted.names[0])
         terminal.print_line(
             suggest_matching_filters(context.reader, plan.history, wanted.namespace)
         )
-        return 0
+        if not unrecorded:
+            return 0
     gaps = find_gaps(selection, plan.steps, context.records, evicted)
+    gaps += unrecorded
     gaps += find_successors_without_copies(cluster, selection, plan)
     gaps += find_lost_objects_of_definitions(plan)
     gaps += find_undeployed(context, plan)

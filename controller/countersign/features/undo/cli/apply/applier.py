@@ -89,7 +89,7 @@ def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Wri
             request_volumes(context.cluster, record, namespaces)
     revoke_approvals(context, _find_approvals_to_revoke(context, journal, steps, namespaces))
     try:
-        deleted = delete_newer_claims(context, writer, writer.drop_failed(plan.steps))
+        deleted = delete_newer_claims(context, writer, writer.drop_failed(plan.steps), namespaces)
         _apply_around_webhooks(context, plan, writer, [*steps, *deleted], namespaces)
     except KeyboardInterrupt:
         begun = writer.wait_for_free_names(writer.list_begun_replacements())

@@ -1,6 +1,6 @@
 """Binds restored PVCs to their old PersistentVolumes. The functions raise CountersignError."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from countersign.api.advance_retention import read_advance_retention
@@ -33,7 +33,7 @@ from countersign.kube.document import JsonObject, get_string, get_uid
 
 
 def delete_newer_claims(
-    context: Context, writer: Writer, steps: Sequence[UndoStep]
+    context: Context, writer: Writer, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
 ) -> list[UndoStep]:
     """Deletes the PVCs that `--replace` replaces, and the steps' workloads that use them.
 
@@ -54,6 +54,11 @@ def delete_newer_claims(
         for step in group:
             writer.fail(step, *error.reasons)
         return []
+    # A StatefulSet creates a deleted PVC again at once, and that PVC must find the old volume free.
+    # But a newer PVC without a volume would take it just before its own deletion.
+    bound = [step for step in group if needs_old_volume(step) and get_volume_name(step.live)]
+    if bound:
+        _free_old_volumes(context, bound, namespaces)
     writer.replacements.delete(doomed)
     return writer.wait_for_free_names(writer.list_begun_replacements())
 
@@ -114,26 +119,14 @@ def restore_claims(
     writer.apply([each for each in steps if not needs_old_volume(each)])
     if not claims:
         return
-    remedy = f"Check that Countersign's operator is running: kubectl -n {context.records[0].own_namespace} get pods. Then run the same command again to continue."
-    wait = partial(wait_until, context.terminal, timeout_advice=remedy)
 
     def read_claims() -> LiveObjects:
         return read_live_objects(cluster, (each.place for each in writer.drop_failed(claims)))
 
-    def list_held_volumes() -> list[JsonObject]:
-        """Returns the old volumes whose claimRef still points to a deleted PVC."""
-        found = read_volumes(cluster, (get_volume_name(each.wanted) for each in claims)).values()
-        free = {"", *map(get_uid, select_present(read_claims()).values())}
-        return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]
-
-    # The operator would mistake a volume that is still Bound for one that is already restored.
-    wait(lambda: not any(map(is_bound, list_held_volumes())), "Kubernetes has released the volumes")
-    records = (find_retaining_record(context.records, each) for each in claims)
-    for record in {each.name: each for each in records if each}.values():
-        request_volumes(cluster, record, namespaces)
-    wait(lambda: not list_held_volumes(), "the operator has made the volumes available")
+    _free_old_volumes(context, claims, namespaces)
     writer.apply([each for each in claims if each.action is not UndoAction.BIND])
-    wait(
+    _wait_for_operator(
+        context,
         lambda: all(map(_is_bound_or_deleted, read_claims().values())),
         "all PVCs are bound to their original volumes",
     )
@@ -145,6 +138,33 @@ def restore_claims(
         elif get_volume_name(bound.get(claim.place)) != get_volume_name(claim.wanted):
             # A controller has created the PVC first.
             writer.fail(claim, StepCause.BOUND_ELSEWHERE.of())
+
+
+def _free_old_volumes(
+    context: Context, claims: Sequence[UndoStep], namespaces: Mapping[str, str]
+) -> None:
+    """Has the operator reserve each old volume for the next PVC with its old PVC's name."""
+    cluster = context.cluster
+
+    def list_held_volumes() -> list[JsonObject]:
+        """Returns the old volumes whose claimRef still points to a deleted PVC."""
+        found = read_volumes(cluster, (get_volume_name(each.wanted) for each in claims)).values()
+        live = read_live_objects(cluster, (claim.place for claim in claims))
+        free = {"", *map(get_uid, select_present(live).values())}
+        return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]
+
+    wait = partial(_wait_for_operator, context)
+    # The operator would mistake a volume that is still Bound for one that is already restored.
+    wait(lambda: not any(map(is_bound, list_held_volumes())), "Kubernetes has released the volumes")
+    records = (find_retaining_record(context.records, each) for each in claims)
+    for record in {each.name: each for each in records if each}.values():
+        request_volumes(cluster, record, namespaces)
+    wait(lambda: not list_held_volumes(), "the operator has made the volumes available")
+
+
+def _wait_for_operator(context: Context, is_done: Callable[[], bool], description: str) -> None:
+    remedy = f"Check that Countersign's operator is running: kubectl -n {context.records[0].own_namespace} get pods. Then run the same command again to continue."
+    wait_until(context.terminal, is_done, description, remedy)
 
 
 def _is_bound_or_deleted(claim: Live) -> bool:

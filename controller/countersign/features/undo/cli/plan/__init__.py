@@ -13,11 +13,11 @@ step. A plan comes about in four parts:
    in memory, and `compare.py` compares the result with the live object. `unrestored.py` sets aside
    the copies that the step cannot restore too. `volumes.py` has the rules for PVCs, and `helm.py`
    those for Helm's revisions, which `helm_storage.py` parses.
-3. `relink.py`, `autoscalers.py`, `unreadable.py` and `finalizers.py` correct the actions for the
-   whole plan.
+3. `relink.py`, `autoscalers.py`, `default_classes.py`, `unreadable.py` and `finalizers.py` correct
+   the steps for the whole plan.
 4. `consent.py` asks the user, and skips the steps that they decline. `privileges.py` and
    `grants.py` find the steps that could give somebody more permissions, which need a question of
-   their own.
+   their own. `consent_facts.py` describes them.
 
 `assess.py` is for the command `changes`. It says whether each single change can be undone.
 """

@@ -7,11 +7,13 @@ minutes of it, and one of these must hold:
 - its own Helm annotations name the release;
 - it calls a restored Service;
 - the same requester deleted both, and it binds a restored ServiceAccount, or is the role, the class
-  or the CRD that the restored object needs.
+  or the CRD that the restored object needs, or is a part of a restored aggregated ClusterRole.
+
+Even then it stays deleted if another person has deleted it (`find_deletions_by_others`).
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from countersign.api.names import RBAC
@@ -25,12 +27,18 @@ from countersign.features.undo.cli.plan.needs import (
 )
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoStep
-from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE
+from countersign.features.undo.cli.read.cascades import (
+    LONGEST_PRUNE,
+    is_by_controller,
+    list_deletions_not_by_undo,
+)
+from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+from countersign.rbac.aggregation import aggregates
 
 _CLASS_FIELDS: Final = {
     "gatewayClassName": "gatewayclasses.gateway.networking.k8s.io",
@@ -40,6 +48,7 @@ _CLASS_FIELDS: Final = {
 }
 """An object works without these classes, or names one that never existed. So they are no needs."""
 _READING_VERBS: Final = ("get", "list", "watch")
+_CLUSTER_ROLES: Final = f"clusterroles.{RBAC}"
 
 
 class _Tie(NamedTuple):
@@ -64,6 +73,9 @@ class Application:
         self._by_release: defaultdict[str, list[UndoStep]] = defaultdict(list)
         self._by_need: defaultdict[str, list[UndoStep]] = defaultdict(list)
         self._by_operated_group: defaultdict[str, list[UndoStep]] = defaultdict(list)
+        self._cluster_roles = [
+            step for step in steps if step.place.qualified_resource == _CLUSTER_ROLES
+        ]
         for step in steps:
             document = get_resulting_object(step)
             self._by_name[step.place.display_name] = [step]
@@ -71,14 +83,10 @@ class Application:
                 self._by_release[step.release].append(step)
             for name in _list_needed_names(step, document, kinds):
                 self._by_need[name].append(step)
-            for group in list_operated_groups(step.place, document):
+            for group in _list_operated_groups(step.place, document):
                 self._by_operated_group[group].append(step)
         # A namespace's contents are deleted by Kubernetes, for whoever deleted the namespace.
-        cascades = Cascades(step.deletions[-1].entry for step in steps)
-        self._roots: dict[str, HistoryEntry] = {}
-        for root in cascades.roots:
-            for entry in cascades.expand([root]):
-                self._roots[entry.uid] = root
+        self._roots = map_roots(step.deletions[-1].entry for step in steps)
 
     def explain_membership(self, deletion: RecordedChange) -> StepNote | None:
         """Returns None if the object does not belong to the application."""
@@ -102,6 +110,13 @@ class Application:
         users = self._by_need[place.display_name]
         if place.qualified_resource == DEFINITIONS:
             users = [*users, *self._by_operated_group[place.name.partition(".")[2]]]
+        elif place.qualified_resource == _CLUSTER_ROLES:
+            wholes = [
+                role
+                for role in self._cluster_roles
+                if aggregates(get_resulting_object(role), document)
+            ]
+            users = [*users, *wholes]
         yield _Tie(users, StepCause.USED_BY, needs_same_requester=True)
 
     def _went_together(self, deletion: HistoryEntry, step: UndoStep, tie: _Tie) -> bool:
@@ -114,7 +129,43 @@ class Application:
         return False
 
 
-def list_operated_groups(place: ObjectLocation, document: JsonObject) -> set[str]:
+def find_deletions_by_others(
+    history: History, changes: Iterable[RecordedChange]
+) -> dict[ObjectLocation, HistoryEntry]:
+    """Finds the cluster-scoped objects last deleted by a person who made no selected change.
+
+    That may have been on purpose, as when a security engineer revokes a binding during an incident.
+    An agent counts as a person here. Each object comes with that person's deletion, which may be
+    that of its owner.
+    """
+    selected = [change.entry for change in changes if change.selected and change.entry.author]
+    if not selected:  # Kubernetes made them all, for somebody unknown.
+        return {}
+    requesters = {entry.username for entry in selected} | {entry.author for entry in selected}
+    entries = history.list_entries(build_scope([CLUSTER_SCOPE]))
+    roots = map_roots(entries)
+    deletions = sorted(list_deletions_not_by_undo(Cascades(entries)), key=lambda entry: entry.at)
+    latest = {entry.place: entry for entry in deletions}
+    found = {}
+    for place, entry in latest.items():
+        cause = roots.get(entry.uid, entry) if is_by_controller(entry) else entry
+        is_by_other = requesters.isdisjoint((cause.username, cause.author))
+        if is_by_other and not is_by_controller(cause) and entry.name not in history.undone:
+            found[place] = cause
+    return found
+
+
+def map_roots(entries: Iterable[HistoryEntry]) -> dict[str, HistoryEntry]:
+    """Returns, by the UID of each deleted object, the deletion that began its cascade."""
+    cascades = Cascades(entries)
+    roots = {}
+    for root in cascades.roots:
+        for entry in cascades.expand([root]):
+            roots[entry.uid] = root
+    return roots
+
+
+def _list_operated_groups(place: ObjectLocation, document: JsonObject) -> set[str]:
     """The API groups that a role names, and in which it may write. It is empty for other objects."""
     groups: set[str] = set()
     if place.group == RBAC:

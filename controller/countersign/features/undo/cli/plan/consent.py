@@ -5,7 +5,7 @@ A dry run asks nothing. It declines what the same command with `--yes` would in 
 
 import shlex
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -14,6 +14,7 @@ from countersign.cli.confirmation import require_confirmation
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.consent_facts import describe_privileged_steps
 from countersign.features.undo.cli.plan.grants import GrantChecker
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
 from countersign.features.undo.cli.plan.notes import StepCause
@@ -37,18 +38,20 @@ _MAX_LISTED: Final = 5
 
 def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
     """Raises CountersignError if the undo cannot go on."""
+    privileged = _show_privileged_steps(context, plan)
     if not (context.options.yes or context.options.dry_run):
         question = (
             "Undo these changes?" if selection.kind is SelectionKind.CHANGES else "Restore it?"
         )
         require_confirmation(context.terminal, question, "--yes")
-    plan = _confirm_possible_operators(context, plan)
-    return _confirm_namespaces(context, _confirm_privileged_steps(context, plan))
+    plan = _confirm_privileged_steps(context, plan, privileged)
+    return _confirm_namespaces(context, _confirm_possible_operators(context, plan))
 
 
 def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     """Asks if RBAC hides whether a step would finish a deletion (finalizers.py)."""
-    doubts = plan.blockers.doubts
+    writes = {step.place for step in plan.steps if step.writes}
+    doubts = {place: note for place, note in plan.blockers.doubts.items() if place in writes}
     if not doubts:
         return plan
     declined = plan._replace(steps=skip_with_whole_upgrades(plan.steps, doubts))
@@ -68,36 +71,24 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     return plan
 
 
-def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
+def _confirm_privileged_steps(
+    context: Context, plan: Plan, found: Collection[ObjectLocation]
+) -> Plan:
     """Asks before `undo` writes objects that could give somebody more permissions.
 
     If the user declines, only those steps and the ones that depend on them are skipped. So a forged
     history entry cannot stop the rest of the undo.
     """
-    if context.options.privileged:
-        return plan
-    writes = [each for each in plan.steps if each.writes]
-    own_namespaces = context.reader.store.own_namespaces
-    access = LiveAccess(context.cluster)
-    grants = GrantChecker(context, plan.history, access, writes)
-    found = find_privileged_steps(access, writes, plan.records, own_namespaces)
-    found |= grants.find_bindings_of_removed_agents()
-    if not found:
+    if context.options.privileged or not found:
         return plan
     steps = skip_with_whole_upgrades(plan.steps, dict.fromkeys(found, StepCause.PRIVILEGED.of()))
     if any(step.is_from_outside and step.place in found for step in steps):
         steps = list(map(_skip_if_from_outside, steps))
     if context.options.dry_run:
         return plan._replace(steps=steps)
-    listed = ", ".join(f"{place.display_name} ({why})" for place, why in found.items())
     context.terminal.print_line(
-        style_yellow(
-            f"This undo would use your permissions to write privileged objects: {listed}."
-        ),
-        f"\nSomebody could have forged their copies, so undo asks first. To see the first copy, run: {_format_review_command(next(iter(found)))}",
+        f"Somebody could have forged the copies of the privileged objects, so undo asks first. To see the first copy, run: {_format_review_command(next(iter(found)))}"
     )
-    for warning in grants.describe_privileged_workloads():
-        context.terminal.print_line(style_yellow(warning))
     question = "Do you recognise these objects, and want them as they were?"
     try:
         require_confirmation(context.terminal, question, "--privileged")
@@ -106,6 +97,31 @@ def _confirm_privileged_steps(context: Context, plan: Plan) -> Plan:
             raise
         return plan._replace(steps=steps)
     return plan
+
+
+def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation, str]:
+    """Prints the facts that consent needs, whatever the options. Returns the privileged objects."""
+    writes = [step for step in plan.steps if step.writes]
+    own_namespaces = context.reader.store.own_namespaces
+    access = LiveAccess(context.cluster)
+    grants = GrantChecker(context, plan.history, access, writes)
+    found: dict[ObjectLocation, str] = {}
+    warnings = []
+    try:
+        found |= find_privileged_steps(access, writes, plan.records, own_namespaces)
+        found |= grants.find_bindings_of_removed_agents()
+    except CountersignError as error:
+        if not context.options.privileged:  # The plan depends on the answer.
+            raise
+        warnings.append(f"Warning: undo cannot tell which objects are privileged: {error}")
+    if found:
+        heading = "This undo uses your permissions to write privileged objects:"
+        context.terminal.print_line(style_yellow(heading))
+        for line in describe_privileged_steps(plan.steps, found):
+            context.terminal.print_line(f"  {line}")
+    for warning in (*warnings, *grants.describe_privileged_workloads()):
+        context.terminal.print_line(style_yellow(sanitize_line(warning)))
+    return found
 
 
 def _skip_if_from_outside(step: UndoStep) -> UndoStep:
@@ -133,15 +149,14 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
     by_namespace: defaultdict[str, list[UndoStep]] = defaultdict(list)
     for step in plan.steps:
         by_namespace[step.place.effective_namespace].append(step)
-    declined = {}
+    declined: dict[ObjectLocation, UndoStep] = {}
     for place, found in read_live_objects(context.cluster, plan.namespaces).items():
         steps = by_namespace[place.name]
         if isinstance(found, Present) and get_uid(found.document) not in begun:
-            for step in _confirm_recreated_namespace(context, plan, steps, found.document):
-                declined[step.place] = step.skip(StepCause.NAMESPACE_RECREATED.of())
+            skipped = _confirm_recreated_namespace(context, plan, steps, found.document)
         else:
-            for step in _confirm_mixed_namespaces(context, plan, steps, begun):
-                declined[step.place] = step.skip(StepCause.OTHER_NAMESPACE.of())
+            skipped = _confirm_mixed_namespaces(context, plan, steps, begun)
+        declined |= {step.place: step for step in skipped}
     return plan._replace(steps=[declined.get(step.place, step) for step in plan.steps])
 
 
@@ -161,25 +176,19 @@ def _confirm_recreated_namespace(
 ) -> list[UndoStep]:
     """Asks before objects go into a `namespace` that somebody has created since their deletion.
 
-    Returns the steps that the user declines. If the plan has a deletion record for this namespace,
+    Returns the declined steps, as skipped. If the plan has a deletion record for this namespace,
     declining stops the undo instead, because such a deletion is restored as a whole or not at all.
     """
     older = [step for step in steps if _is_from_other_namespace(step, namespace)]
     if not older:
         return []
     context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
-    if context.options.dry_run:
-        return older
+    # Finishing the namespace would record it as one that `undo` has created.
+    own = [step for step in steps if not step.place.namespace and step.action is UndoAction.FINISH]
+    skipped = [step.skip(StepCause.NAMESPACE_RECREATED.of()) for step in (*older, *own)]
     question = "Everyone with access to the new namespace will be able to read the restored data. Restore into it?"
-    try:
-        require_confirmation(context.terminal, question, "--into-existing")
-    except CountersignError:
-        if any(get_name(namespace) in record.namespaces for record in plan.records):
-            raise
-        # Finishing the namespace would record it as one that `undo` has created.
-        own = [step for step in steps if not step.place.namespace]
-        return older + [step for step in own if step.action is UndoAction.FINISH]
-    return []
+    stops = any(get_name(namespace) in record.namespaces for record in plan.records)
+    return _ask_about_namespace(context, plan, question, skipped, stops=stops)
 
 
 def _confirm_mixed_namespaces(
@@ -188,7 +197,7 @@ def _confirm_mixed_namespaces(
     """Asks before objects from several namespaces that had the same name go into one.
 
     For example, `shop` was deleted, created by another team, and deleted again. `steps` are those
-    for one name. Returns the steps that the user declines. If one of them belongs to a deletion
+    for one name. Returns the declined steps, as skipped. If one of them belongs to a deletion
     record of the plan, declining stops the undo instead.
     """
     namespace = _identify_restored_namespace(steps)
@@ -200,16 +209,31 @@ def _confirm_mixed_namespaces(
     names = format_truncated_list([step.place.display_name for step in others], _MAX_LISTED)
     warning = f"Several namespaces have had the name {get_name(namespace)}. These objects are from another one than the rest, which may have been another team's: {names}."
     context.terminal.print_line(style_yellow(warning))
-    if context.options.dry_run:
-        return others
+    skipped = [step.skip(StepCause.OTHER_NAMESPACE.of()) for step in others]
     question = "Everyone with access to the restored namespace will be able to read their data. Restore them into it?"
+    entries = [step.changes[-1].entry for step in others]
+    stops = any(any(map(record.includes, entries)) for record in plan.records)
+    return _ask_about_namespace(context, plan, question, skipped, stops=stops)
+
+
+def _ask_about_namespace(
+    context: Context, plan: Plan, question: str, skipped: list[UndoStep], *, stops: bool
+) -> list[UndoStep]:
+    """Returns `skipped` if the user declines, or raises CountersignError if that `stops` the undo.
+
+    A dry run still has to show its plan, so it skips every other write instead of raising.
+    """
+    if context.options.dry_run:
+        if not stops:
+            return skipped
+        why = StepCause.WITH_NAMESPACE.of(skipped[0].place.namespace)
+        return [*(step.skip(why) for step in plan.steps if step.writes), *skipped]
     try:
         require_confirmation(context.terminal, question, "--into-existing")
     except CountersignError:
-        for record in plan.records:
-            if any(record.includes(step.changes[-1].entry) for step in others):
-                raise
-        return others
+        if stops:
+            raise
+        return skipped
     return []
 
 

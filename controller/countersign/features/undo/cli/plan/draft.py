@@ -1,7 +1,8 @@
 """A plan while objects are still joining it (joins.py). The functions raise CountersignError."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache, partial
+from types import MappingProxyType
 from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
@@ -20,7 +21,7 @@ from countersign.features.undo.cli.read.dependents import find_owners_of_claims
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
 from countersign.features.undo.cli.select.selection import Selection
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.kube.document import JsonObject
 
@@ -36,6 +37,8 @@ class Draft(NamedTuple):
     """The number of steps whose needs have been looked for."""
     needed: frozenset[ObjectLocation] = frozenset()
     """The absent objects that the steps need. `--except` may name them."""
+    left_deleted: Mapping[ObjectLocation, HistoryEntry] = MappingProxyType({})
+    """The application's cluster-scoped objects that another person has deleted (belonging.py)."""
 
 
 def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:

@@ -27,6 +27,8 @@ class StepCause(Enum):
     SUSPENDED = "restored as suspended, so that it does not run again"
     GETS_OWNER = "it gets its owner back"
     WITHOUT_TIME_TO_LIVE = "without {}, so that no cleaner deletes it again"
+    DEFAULT_TAKEN = "not as the default class, which is now {}"
+    DEFAULT_UNKNOWN = "not as the default class, because you may not list the others"
     WOULD_RUN_AGAIN = "not recreated, because it would run a second time"
     NEEDED = "{} needs it, and {} deleted it"
     WENT_WITH = "it went with {}"
@@ -82,6 +84,7 @@ class StepCause(Enum):
         "it is from another namespace of this name",
         "To restore it into this one, add --into-existing. To go on without it, add --except KIND/NAME",
     )
+    WITH_NAMESPACE = "undo stops unless it may restore into namespace {}"
     PRIVILEGED = (
         "it is privileged",
         "If its previous version is legitimate and should apply today, add --privileged",

@@ -7,7 +7,7 @@ has come with them. The functions raise CountersignError.
 from collections.abc import Sequence
 
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.belonging import Application
+from countersign.features.undo.cli.plan.belonging import Application, find_deletions_by_others
 from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.needs import get_resulting_object, is_disk_alone
 from countersign.features.undo.cli.plan.notes import StepCause
@@ -42,13 +42,16 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
         if note := application.explain_membership(deletion):
             members[deletion.entry.place] = deletion  # Of several deletions, the latest counts.
             notes[deletion.entry.place] = note
+    by_others = find_deletions_by_others(history, draft.changes)
+    left_deleted = {place: by_others[place] for place in members if place in by_others}
+    returning = [members[place] for place in members if place not in by_others]
     joined = [
         step._replace(notes=[notes[step.place], *step.notes])
-        for step in plan_steps(context, list(members.values()))
+        for step in plan_steps(context, returning)
         # Somebody has made a newer one, which the application can use.
         if step.action is not UndoAction.DIFFERS
     ]
-    return draft._replace(steps=[*draft.steps, *joined])
+    return draft._replace(steps=[*draft.steps, *joined], left_deleted=left_deleted)
 
 
 def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:

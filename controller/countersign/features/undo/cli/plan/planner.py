@@ -1,10 +1,12 @@
 """Builds the plan for a Selection. The functions raise CountersignError."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import NamedTuple
 
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.plan.autoscalers import excuse_autoscaled_replicas
+from countersign.features.undo.cli.plan.default_classes import leave_default_to_successor
 from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
 from countersign.features.undo.cli.plan.joins import join_objects
@@ -16,7 +18,7 @@ from countersign.features.undo.cli.plan.volumes import refuse_replacements_that_
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.kube.errors import CountersignError
 
@@ -34,6 +36,8 @@ class Plan(NamedTuple):
     fully_recorded: frozenset[str] = frozenset()
     """The selected namespaces of whose deletion the operator has found the record complete."""
     blockers: Blockers = Blockers()
+    left_deleted: Mapping[ObjectLocation, HistoryEntry] = MappingProxyType({})
+    """The application's cluster-scoped objects that another person has deleted (belonging.py)."""
 
     @property
     def has_work(self) -> bool:
@@ -58,6 +62,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
             steps[index] = step.skip(StepCause.ERROR.of(selection.unfinished[step.place]))
     steps = plan_links_to_owners(steps, draft.history.undone)
     steps = [excuse_autoscaled_replicas(context.cluster, step, steps) for step in steps]
+    steps = [leave_default_to_successor(context.cluster, step, steps) for step in steps]
     steps = skip_dependents_of_failed_reads(steps)
     steps, blockers = hold_back_operators(context, draft, steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
@@ -66,7 +71,16 @@ def build_plan(context: Context, selection: Selection) -> Plan:
         records = _select_undone_records(records, steps)
     history = _cover_draft(context, draft)
     complete = frozenset(record.target.name for record in selection.records if _is_complete(record))
-    return Plan(steps, records, draft.changes, history, _list_known(draft), complete, blockers)
+    return Plan(
+        steps,
+        records,
+        draft.changes,
+        history,
+        _list_known(draft),
+        complete,
+        blockers,
+        draft.left_deleted,
+    )
 
 
 def _is_complete(record: DeletionRecord) -> bool:
@@ -75,7 +89,7 @@ def _is_complete(record: DeletionRecord) -> bool:
 
 
 def _list_known(draft: Draft) -> frozenset[ObjectLocation]:
-    return draft.needed.union(step.place for step in draft.steps)
+    return draft.needed.union(draft.left_deleted, (step.place for step in draft.steps))
 
 
 def _leave_out(draft: Draft, options: UndoOptions) -> list[UndoStep]:

@@ -36,6 +36,7 @@ from countersign.features.undo.cli.select.names import (
 )
 from countersign.features.undo.cli.select.scope import read_history_for_undo
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.errors import CountersignError
@@ -56,6 +57,11 @@ def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selec
         names = [approved[name].name if name in approved else name for name in wanted.names]
         return _select_by_filter(context, history, wanted._replace(names=names))
     except UnknownNameError as error:
+        named = {wanted.namespace or name.partition("/")[0] for name in wanted.names}
+        if unrecorded := named & list_unrecorded_namespaces(context.reader.store.own_namespace):
+            raise UnknownNameError(
+                f"{error}\nMost of what people delete in namespace {min(unrecorded)} is never recorded. Restore it from your own manifests or backups."
+            ) from None
         if eviction := explain_unknown_name(context, wanted):
             raise UnknownNameError(f"{error}\n{eviction}") from None
         raise

@@ -13,14 +13,14 @@ from countersign.features.undo.cli.plan.contents import (
     list_objects_without_copies,
 )
 from countersign.features.undo.cli.plan.planner import Plan
-from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import select_present, try_reading_live_objects
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import get_token_account_uid
-from countersign.kube.document import get_uid
+from countersign.kube.document import get_string, get_uid
 from countersign.kube.times import format_time
 
 
@@ -35,6 +35,7 @@ def find_gaps(
         *_find_gaps_in_history(selection, records, evicted),
         *_find_unrestored_copies(steps),
         *_find_lost_contents(steps),
+        *_find_new_load_balancers(steps),
         *_find_unsaved_metadata(steps, records),
     ]
 
@@ -131,6 +132,21 @@ def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
             "Check the data, and restore it from your own backups if it is gone.",
             is_failure=True,
         )
+
+
+def _find_new_load_balancers(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+    for step in steps:
+        if step.place.qualified_resource != "services" or not step.writes:
+            continue
+        wanted_type = get_string(step.wanted, "spec", "type")
+        changes_type = wanted_type != get_string(step.live, "spec", "type")
+        if wanted_type == "LoadBalancer" and (changes_type or step.action is UndoAction.RESTORE):
+            yield UndoFinding(
+                step.place.display_name,
+                FindingCause.NEW_ADDRESS,
+                f"Warning: the load balancer of Service {step.place.namespaced_name} may get another address.",
+                "Update the DNS records and firewall rules that have the old one.",
+            )
 
 
 def _find_unsaved_metadata(

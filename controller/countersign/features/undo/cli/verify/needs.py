@@ -57,14 +57,14 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
     listed = {need.place for need in of_releases}
     others = [need for need in unmet.absent if need.place not in listed]
     return [
-        *_explain_releases(of_releases),
+        *_explain_releases(plan, of_releases),
         *_explain_objects(context, plan, others),
         *_explain_failed_reads(unmet),
         *_explain_unchecked(unmet),
     ]
 
 
-def _explain_releases(needs: Sequence[Need]) -> Iterator[UndoFinding]:
+def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding]:
     """Yields a finding for each absent object that a Helm release lists.
 
     The remedy is no Helm command: Helm would act on a revision that a tenant can write, with the
@@ -75,7 +75,9 @@ def _explain_releases(needs: Sequence[Need]) -> Iterator[UndoFinding]:
         by_release[need.release].append(need)
     for release, own in by_release.items():
         remedy = ""
-        if any(need.is_required for need in own):
+        if any(need.place in plan.left_deleted for need in own):
+            remedy = f'Ask the person named under "Left deleted" before anybody deploys the release {release} again, because that would reverse their deletion.'
+        elif any(need.is_required for need in own):
             remedy = f"Ask the owner of the release {release} to deploy it again with their own permissions. Do not repair it with yours, because Helm acts on stored revisions that the namespace's users can write."
         for need in own:
             name = need.place.display_name

@@ -48,7 +48,8 @@ def find_other_deletions(
 
     1. if the user named an approved deletion, what else its requester deleted in that namespace;
     2. for each namespace of the plan, what else was deleted there in the same minutes;
-    3. the cluster-scoped objects that were deleted in the same minutes.
+    3. the cluster-scoped objects that were deleted in the same minutes;
+    4. those of the application that another person has deleted.
     """
     if selection.advice:
         yield UndoFinding("", FindingCause.ALSO_MEANT, "", selection.advice)
@@ -68,6 +69,19 @@ def find_other_deletions(
         yield _offer_deletions(by_namespace[namespace])
     if cluster_scoped := _select_absent(context, plan, _list_cluster_deletions(context, plan)):
         yield _offer_cluster_deletions(cluster_scoped)
+    yield from _offer_deletions_by_others(context, plan)
+
+
+def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
+    absent = _select_absent(context, plan, list(plan.left_deleted.values()))
+    for place, deletion in sorted(plan.left_deleted.items()):
+        if deletion in absent:
+            yield UndoFinding(
+                place.display_name,
+                FindingCause.ALSO_MEANT,
+                f"Left deleted: {place.display_name}, because {deletion.username} deleted it, who made none of the selected changes.",
+                f"If they confirm that it was an accident, run: {get_program_name()} undo {deletion.name}",
+            )
 
 
 def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
@@ -80,7 +94,7 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
         return []
     own = [step.deletions[-1].entry for step in plan.steps if step.deletions]
     users = {UNKNOWN_USER, *(entry.username for entry in own if entry.author)}
-    planned = {step.place for step in plan.steps}
+    planned = {step.place for step in plan.steps}.union(plan.left_deleted)
     latest = {}
     for entry in list_cluster_deletions_near(plan.history, own):
         is_open = entry.place not in planned and entry.name not in plan.history.undone

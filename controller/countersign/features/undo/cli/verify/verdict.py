@@ -28,6 +28,7 @@ class FindingCause(Enum):
     DATA_LOST = auto()
     METADATA_LOST = auto()
     BARE_CLAIM = auto()
+    NEW_ADDRESS = auto()
     # What is outside the plan's namespaces (outside.py)
     OBJECTS_LOST = auto()
     WEBHOOK_SILENT = auto()

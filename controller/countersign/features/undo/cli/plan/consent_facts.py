@@ -1,0 +1,61 @@
+"""Says of each privileged object who deleted it, and what it grants."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from countersign.api.names import RBAC
+from countersign.features.undo.cli.plan.belonging import map_roots
+from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.read.cascades import name_requester
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.printable import sanitize_line
+from countersign.rbac import objects
+from countersign.rbac.evaluate import ANY, PolicyRule
+
+_MAX_RULES: Final = 5
+
+
+def describe_privileged_steps(
+    steps: Sequence[UndoStep], reasons: Mapping[ObjectLocation, str]
+) -> Iterator[str]:
+    """Yields a line for each of the plan's `steps` for which `reasons` says why it is privileged."""
+    roots = map_roots(step.deletions[-1].entry for step in steps if step.deletions)
+    for step in steps:
+        if step.place not in reasons:
+            continue
+        facts = [f"{step.place.display_name} ({reasons[step.place]})"]
+        if step.deletions:
+            deletion = step.deletions[-1].entry
+            if not deletion.author:  # Kubernetes has deleted it with its owner or namespace.
+                deletion = roots.get(deletion.uid, deletion)
+            facts.append(f"deleted by {name_requester(deletion)}")
+        elif step.changes:
+            facts.append(f"changed by {name_requester(step.changes[-1].entry)}")
+        if step.place.group == RBAC and step.wanted:
+            with suppress(*MALFORMED_DATA_ERRORS):  # The API server rejects a malformed copy.
+                facts.append(_describe_grant(step))
+        yield sanitize_line("; ".join(facts))
+
+
+def _describe_grant(step: UndoStep) -> str:
+    if step.place.resource in objects.BINDINGS:
+        binding = objects.parse_binding(step.wanted)
+        subjects = [*binding.users, *(f"the group {group}" for group in binding.groups)]
+        return f"grants {binding.role.name} to {', '.join(subjects) or 'nobody'}"
+    if step.wanted.get("aggregationRule"):
+        return "allows what the roles that it aggregates allow"
+    _, rules = objects.parse_role(step.wanted)
+    widest_first = sorted(map(_describe_rule, rules), key=lambda rule: -rule.count(ANY))
+    return f"allows {format_truncated_list(widest_first, _MAX_RULES) or 'nothing on resources'}"
+
+
+def _describe_rule(rule: PolicyRule) -> str:
+    verbs = ",".join(sorted(rule.verbs))
+    resources = ",".join(sorted(rule.resources))
+    groups = ",".join(sorted(group or "core" for group in rule.groups))
+    if rule.names:
+        resources = f"some {resources}"
+    return f"{verbs} on {resources} in {groups}"

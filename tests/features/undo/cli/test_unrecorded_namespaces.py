@@ -1,0 +1,68 @@
+"""Where people's deletions are not recorded, an empty history does not mean that there were none."""
+
+import pytest
+
+from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._agents import ACCOUNT, register
+from tests.features.undo.cli._deletions import create, delete, record_always
+from tests.features.undo.cli._history import FORBIDDEN, build
+from tests.support.objects import KIRO, NOW
+
+ALL = {"all_deletions": True, "since": NOW}
+UNRECORDED = "does not record every deletion in namespace"
+
+
+@pytest.mark.parametrize("flags", [ALL, ALL | {"dry_run": True}, {"by": "erin"}], ids=list("adb"))
+@pytest.mark.parametrize(
+    ("namespace", "status"), [("kube-system", 1), ("countersign", 1), ("bank", 1), ("shop", 0)]
+)
+def test_asking_for_peoples_deletions_fails_unless_they_are_recorded(
+    shop, flags, namespace, status
+):
+    record_always(shop, exclude=["bank"])
+    assert shop.undo(namespace=namespace, **flags) == status
+    assert (f"{UNRECORDED} {namespace}" in shop.shown) == bool(status)
+
+
+@pytest.mark.parametrize(("tier", "status"), [("production", 0), ("test", 1)])
+def test_environment_selects_the_namespace_by_its_labels(shop, tier, status):
+    record_always(shop, selector={"matchLabels": {"tier": "production"}})
+    shop.create(build("Namespace", "bank", "", metadata={"labels": {"tier": tier}}))
+    assert shop.undo(namespace="bank", **ALL) == status
+
+
+def test_copied_service_does_not_make_kube_system_recorded(shop):
+    service = shop.create(build("Service", "kube-dns", "kube-system"))
+    delete(shop, service, is_cluster_copy=True)
+    assert shop.undo(namespace="kube-system", privileged=True, **ALL) == 1
+    assert shop.read(service)
+
+
+def test_copies_count_although_their_environment_is_gone(shop):
+    delete(shop, create(shop, "key"))
+    assert shop.undo(namespace="shop", **ALL) == 0
+
+
+@pytest.mark.parametrize("by", ["", "kiro", KIRO])
+@pytest.mark.parametrize("namespace", ["shop", "kube-system"])
+def test_asking_for_agents_changes_is_no_failure(shop, by, namespace):
+    register(shop, ACCOUNT)
+    assert shop.undo(namespace=namespace, by=by) == 0
+
+
+@pytest.mark.parametrize("kind", ["/protectedenvironments", "/agentidentities"])
+@pytest.mark.parametrize(("error", "status"), [(FORBIDDEN, 0), ("Error from server (Timeout)", 1)])
+def test_unreadable_settings_are_a_warning_only_if_rbac_hides_them(shop, kind, error, status):
+    shop.errors["get", kind] = error
+    assert shop.undo(namespace="shop", by="erin") == status
+    assert "cannot tell whether" in shop.shown
+
+
+@pytest.mark.parametrize(
+    ("name", "namespace"), [("kube-system/coredns", ""), ("deploy/coredns", "kube-system")]
+)
+def test_unknown_name_in_kube_system_is_explained(shop, name, namespace):
+    with pytest.raises(
+        CountersignError, match="Most of what people delete in namespace kube-system"
+    ):
+        shop.undo(name, namespace=namespace)
