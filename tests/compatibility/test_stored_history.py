@@ -11,7 +11,7 @@ from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import Absent, Present
+from countersign.features.undo.cli.read.presence import Absent, Present
 from countersign.features.undo.cli.read.records import list_deletion_records
 from countersign.features.undo.cli.select.deletions import load_changes_of_record
 from countersign.features.undo.history.entry import LABEL_FINISHED, parse_history_entry

@@ -8,7 +8,7 @@ from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history_filter import is_name_of_object
-from countersign.features.undo.cli.read.live import Absent, Present
+from countersign.features.undo.cli.read.presence import Absent, Present
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange

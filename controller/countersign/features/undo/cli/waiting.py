@@ -21,10 +21,10 @@ from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     list_retained_volumes,
     read_live_objects,
-    select_present,
     try_reading_live_objects,
 )
 from countersign.features.undo.cli.read.operators import Operators
+from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,

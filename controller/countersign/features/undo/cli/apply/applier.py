@@ -34,11 +34,11 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.read.live import (
+from countersign.features.undo.cli.read.live import read_live_objects
+from countersign.features.undo.cli.read.presence import (
     Present,
     is_alive,
     is_deleted,
-    read_live_objects,
     select_present,
 )
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind

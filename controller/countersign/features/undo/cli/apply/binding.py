@@ -19,14 +19,12 @@ from countersign.features.undo.cli.plan.volumes import (
     needs_old_volume,
 )
 from countersign.features.undo.cli.read.claims import get_volume_name, is_bound
-from countersign.features.undo.cli.read.live import (
-    VOLUMES,
+from countersign.features.undo.cli.read.live import VOLUMES, read_live_objects, read_volumes
+from countersign.features.undo.cli.read.presence import (
     Live,
     LiveObjects,
     Present,
     is_deleted,
-    read_live_objects,
-    read_volumes,
     select_present,
 )
 from countersign.kube.document import JsonObject, get_string, get_uid

@@ -19,11 +19,8 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import find_claims_lost_by_replacing
 from countersign.features.undo.cli.read.dependents import read_dependents
-from countersign.features.undo.cli.read.live import (
-    get_object_or_empty,
-    read_live_objects,
-    select_present,
-)
+from countersign.features.undo.cli.read.live import get_object_or_empty, read_live_objects
+from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.kube.document import get_uid
 

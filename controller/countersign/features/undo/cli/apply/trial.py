@@ -32,10 +32,8 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import list_replaced_with_claims
-from countersign.features.undo.cli.read.live import (
-    is_deleted,
-    read_live_objects,
-)
+from countersign.features.undo.cli.read.live import read_live_objects
+from countersign.features.undo.cli.read.presence import is_deleted
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import get_string

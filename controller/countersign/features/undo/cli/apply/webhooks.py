@@ -24,14 +24,14 @@ from countersign.features.undo.cli.plan.needs import get_resulting_object
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
-from countersign.features.undo.cli.read.live import (
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import (
     LiveObjects,
     Present,
     Unreadable,
     is_deleted,
     is_server_error,
     select_present,
-    try_reading_live_objects,
 )
 from countersign.features.undo.cli.verify.rollouts import WORKLOADS, lacks_pods
 from countersign.features.undo.history.entry import ObjectLocation

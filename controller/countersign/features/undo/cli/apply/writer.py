@@ -40,12 +40,8 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote, descri
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
-from countersign.features.undo.cli.read.live import (
-    Present,
-    get_object_or_empty,
-    is_server_error,
-    try_reading_live_objects,
-)
+from countersign.features.undo.cli.read.live import get_object_or_empty, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Present, is_server_error
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,

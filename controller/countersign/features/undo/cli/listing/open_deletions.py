@@ -15,7 +15,8 @@ from countersign.features.undo.cli.read.cascades import is_by_controller, is_hou
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.hooks import find_finished_hooks
-from countersign.features.undo.cli.read.live import is_alive, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import is_alive
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry

@@ -25,12 +25,8 @@ from countersign.features.undo.cli.plan.needs import (
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.backends import SERVICE_LABEL, SLICES
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.read.live import (
-    Unreadable,
-    is_deleted,
-    list_all_pages,
-    try_reading_live_objects,
-)
+from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Unreadable, is_deleted
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.features.undo.history.validation import is_valid_place

@@ -23,7 +23,8 @@ from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.access import LiveAccess
 from countersign.features.undo.cli.read.history import build_scope
-from countersign.features.undo.cli.read.live import Present, read_live_objects
+from countersign.features.undo.cli.read.live import read_live_objects
+from countersign.features.undo.cli.read.presence import Present
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import CREATE, ObjectLocation
 from countersign.kube.document import JsonObject, get_mapping, get_name, get_string, get_uid

@@ -11,7 +11,8 @@ from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, load_cascades
 from countersign.features.undo.cli.read.claims import mounts_claim
-from countersign.features.undo.cli.read.live import Present, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Present
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,

@@ -23,8 +23,8 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, is_near_any
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.history import HistoryScope
-from countersign.features.undo.cli.read.live import Unreadable
 from countersign.features.undo.cli.read.operators import Operators, may_update
+from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.cli.read.terminating import (
     HeldObject,
     HeldObjectReader,

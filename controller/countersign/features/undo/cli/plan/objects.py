@@ -19,7 +19,7 @@ from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookke
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.unrestored import find_unrestored_copies
 from countersign.features.undo.cli.read.claims import get_volume_name
-from countersign.features.undo.cli.read.live import LiveObjects, Unreadable, get_document
+from countersign.features.undo.cli.read.presence import LiveObjects, Unreadable, get_document
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,

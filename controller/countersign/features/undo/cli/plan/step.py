@@ -13,7 +13,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
-from countersign.features.undo.cli.read.live import Unreadable, is_server_error
+from countersign.features.undo.cli.read.presence import Unreadable, is_server_error
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS

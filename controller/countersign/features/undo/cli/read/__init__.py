@@ -11,7 +11,8 @@ against the user's arguments. `cascades.py` finds out which deletions belong tog
 The deletion records. `records.py` lists these ConfigMaps, which the operator writes.
 `change_requests.py` reads the ChangeRequests, which say who approved what.
 
-The live objects. `live.py` reads them, and `kinds.py` asks the API server which kinds it serves.
+The live objects. `live.py` reads them into the three types of `presence.py`, and `kinds.py` asks the
+API server which kinds it serves.
 The remaining files each answer one question: who owns what (`dependents.py`), which pods use a PVC
 (`claims.py`), why a deletion does not finish (`blockers.py`), whether a Service has a ready
 endpoint (`backends.py`), and who has which permissions today (`access.py`). `terminating.py` finds

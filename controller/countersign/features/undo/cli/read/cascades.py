@@ -19,7 +19,8 @@ from countersign.features.undo.cli.read.history import (
     build_scope,
 )
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import is_alive, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import is_alive
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange

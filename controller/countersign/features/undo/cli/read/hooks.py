@@ -6,7 +6,8 @@ from typing import Final
 from countersign.api.names import RBAC
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import select_present, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import JsonObject, get_string, get_string_map, get_uid
 

@@ -1,17 +1,21 @@
-"""Reads objects as they are now, with the caller's own permissions.
-
-An object is `Present`, `Absent` or `Unreadable`, and a read that has failed proves nothing. So a
-server's error must never add a write, or turn the exit status 1 into 0.
-"""
+"""Reads objects as they are now, with the caller's own permissions."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeAlias, TypeGuard
+from typing import Final
 from urllib.parse import urlencode
 
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
+from countersign.features.undo.cli.read.presence import (
+    Absent,
+    Live,
+    LiveObjects,
+    Present,
+    Unreadable,
+    is_server_error,
+)
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import (
     JsonObject,
@@ -19,7 +23,6 @@ from countersign.kube.document import (
     get_name,
     get_namespace,
     get_string,
-    is_terminating,
 )
 
 _PAGE_SIZE: Final = 500
@@ -30,54 +33,6 @@ _MAX_NAMED_GETS: Final = 10
 _NOT_SERVED: Final = "the server could not find the requested resource"
 
 VOLUMES: Final = ObjectLocation("", "v1", "persistentvolumes", "", "")
-
-
-# These are no tuples, so that mypy rejects `if found`, and no dataclasses, which are slow to import.
-class Present:
-    def __init__(self, document: JsonObject) -> None:
-        self.document: Final = document
-
-
-class Absent:
-    pass
-
-
-class Unreadable:
-    """`is_denied` means that the user lacks the permission. Anything else is a server's error."""
-
-    def __init__(self, error: KubectlError) -> None:
-        self.error: Final = " ".join(str(error).split())
-        self.is_denied: Final = error.is_forbidden
-
-
-Live: TypeAlias = Present | Absent | Unreadable
-LiveObjects: TypeAlias = Mapping[ObjectLocation, Live]
-
-
-def is_deleted(found: Live) -> bool:
-    """Whether the object is known to be gone or terminating."""
-    if isinstance(found, Present):
-        return is_terminating(found.document)
-    return isinstance(found, Absent)
-
-
-def is_alive(found: Live) -> TypeGuard[Present]:
-    """Whether the object is known to exist, and is not terminating."""
-    return isinstance(found, Present) and not is_terminating(found.document)
-
-
-def is_server_error(found: Live | None) -> TypeGuard[Unreadable]:
-    return isinstance(found, Unreadable) and not found.is_denied
-
-
-def get_document(found: Present | Absent) -> JsonObject:
-    """It is empty for an absent object."""
-    return found.document if isinstance(found, Present) else {}
-
-
-def select_present(live: LiveObjects) -> dict[ObjectLocation, JsonObject]:
-    """An object that is not in the result may still exist."""
-    return {place: found.document for place, found in live.items() if isinstance(found, Present)}
 
 
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:

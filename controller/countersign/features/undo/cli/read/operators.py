@@ -10,7 +10,8 @@ from typing import Final
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.decision.identify import get_service_account_namespace
-from countersign.features.undo.cli.read.live import Unreadable, list_all_pages
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.cli.read.terminating import HeldObject
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS

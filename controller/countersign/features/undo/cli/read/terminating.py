@@ -11,12 +11,8 @@ from typing import Final, NamedTuple
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.read.live import (
-    Present,
-    Unreadable,
-    list_all_pages,
-    try_reading_live_objects,
-)
+from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Present, Unreadable
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import (

@@ -13,11 +13,8 @@ from countersign.features.undo.cli.read.history_filter import (
     is_name_of_object,
 )
 from countersign.features.undo.cli.read.history_store import HistoryStore
-from countersign.features.undo.cli.read.live import (
-    Unreadable,
-    get_document,
-    try_reading_live_objects,
-)
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Unreadable, get_document
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.deletions import find_approved_deletions
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind

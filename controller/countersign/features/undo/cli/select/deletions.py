@@ -13,7 +13,8 @@ from countersign.features.undo.cli.read.history import (
     build_scope_of_effects,
 )
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import is_alive, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import is_alive
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,

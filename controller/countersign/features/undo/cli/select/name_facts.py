@@ -12,10 +12,8 @@ from countersign.features.undo.cli.read.history import (
 )
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import (
-    LiveObjects,
-    read_live_objects,
-)
+from countersign.features.undo.cli.read.live import read_live_objects
+from countersign.features.undo.cli.read.presence import LiveObjects
 from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
 from countersign.features.undo.cli.select.disks import Disk, is_name_of_disks, list_disks
 from countersign.features.undo.history.cascades import Cascades

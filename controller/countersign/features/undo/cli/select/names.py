@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from countersign.features.undo.cli.read.cascades import list_deleted_just_before, list_namesakes
 from countersign.features.undo.cli.read.history_filter import HistoryFilter, is_name_of_entry
-from countersign.features.undo.cli.read.live import Present, is_alive
+from countersign.features.undo.cli.read.presence import Present, is_alive
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.advice import advise_on_namespace
 from countersign.features.undo.cli.select.deletions import (

@@ -20,15 +20,14 @@ from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.read.live import (
+from countersign.features.undo.cli.read.live import read_volumes, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import (
     LiveObjects,
     Present,
     Unreadable,
     is_deleted,
     is_server_error,
-    read_volumes,
     select_present,
-    try_reading_live_objects,
 )
 from countersign.features.undo.cli.verify.verdict import READ_AGAIN, FindingCause, UndoFinding
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation

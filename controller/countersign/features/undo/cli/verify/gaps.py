@@ -14,7 +14,8 @@ from countersign.features.undo.cli.plan.contents import (
 )
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.live import select_present, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding

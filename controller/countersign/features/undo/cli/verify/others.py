@@ -27,7 +27,8 @@ from countersign.features.undo.cli.read.cascades import (
 from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.hooks import find_finished_hooks
-from countersign.features.undo.cli.read.live import is_deleted, try_reading_live_objects
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import is_deleted
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.advice import advise_on_namespace
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind

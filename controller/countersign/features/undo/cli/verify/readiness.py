@@ -15,13 +15,12 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.needs import list_needs
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.read.live import (
+from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import (
     Present,
     Unreadable,
     is_alive,
     is_server_error,
-    list_all_pages,
-    try_reading_live_objects,
 )
 from countersign.features.undo.cli.verify.rollouts import (
     WORKLOADS,

@@ -16,14 +16,14 @@ from countersign.features.undo.cli.plan.compare import compare_with_recreated
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.live import (
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import (
     LiveObjects,
     Unreadable,
     get_document,
     is_alive,
     is_deleted,
     is_server_error,
-    try_reading_live_objects,
 )
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
