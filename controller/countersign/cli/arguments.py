@@ -7,14 +7,17 @@ import argparse
 import io
 import shlex
 import shutil
+import sys
 import textwrap
 from collections.abc import Callable, Collection, Sequence
 from contextlib import redirect_stderr, redirect_stdout
 from datetime import datetime, timedelta
+from functools import cache
 from typing import Final, NoReturn
 
 from countersign.cli.kubectl import Kubectl
 from countersign.cli.program_name import get_program_name
+from countersign.cli.terminal import Terminal, style_yellow
 from countersign.cli.transient_errors import RETRY_PAUSES
 from countersign.kube.clock import SystemClock
 from countersign.kube.durations import parse_duration
@@ -46,6 +49,31 @@ class _Parser(argparse.ArgumentParser):
             super().exit(status, message)
         except SystemExit:
             raise _ParserExit(status, self) from None
+
+
+class _StoreLast(argparse.Action):
+    """Stores an option's value as argparse does, but warns if that drops an earlier one."""
+
+    _stored_in: argparse.Namespace | None = None
+
+    def __call__(
+        self,
+        _parser: argparse.ArgumentParser,
+        namespace: argparse.Namespace,
+        values: object,
+        option_string: str | None = None,
+    ) -> None:
+        is_repeated = option_string and namespace is self._stored_in
+        if is_repeated and getattr(namespace, self.dest) != values:
+            _warn_of_repeated_option(self.option_strings[-1])
+        self._stored_in = namespace
+        setattr(namespace, self.dest, values)
+
+
+@cache  # Warn only once, although some commands read their options several times.
+def _warn_of_repeated_option(flag: str) -> None:
+    warning = f"Warning: {flag} was given more than once, and only the last one counts."
+    Terminal(sys.stderr).print_line(style_yellow(warning))
 
 
 def get_parser_of_command(
@@ -81,7 +109,7 @@ def build_parser_without_kubectl_flags(
         textwrap.fill(line, width, break_long_words=False, break_on_hyphens=False)
         for line in description.splitlines()
     )
-    return _Parser(
+    parser = _Parser(
         prog=f"{get_program_name()} {name}".strip(),
         description="\n".join(wrapped),
         epilog=f"Examples:\n{examples.format(program=get_program_name())}" if examples else None,
@@ -89,6 +117,8 @@ def build_parser_without_kubectl_flags(
         allow_abbrev=False,
         add_help=add_help,
     )
+    parser.register("action", None, _StoreLast)  # For each argument that names no other action
+    return parser
 
 
 def build_command_parser(
@@ -175,6 +205,9 @@ def collect_kubectl_flags(options: argparse.Namespace) -> tuple[str, ...]:
 
 def build_kubectl(options: argparse.Namespace, *, retry: bool = False) -> Kubectl:
     """With `retry`, it repeats calls after transient errors. See `Kubectl` for what that requires."""
+    for flag in ("--context", "--kubeconfig", "--as"):
+        if len(set(getattr(options, _derive_argparse_dest(flag)))) > 1:
+            _warn_of_repeated_option(flag)
     return Kubectl(collect_kubectl_flags(options), retry_pauses=RETRY_PAUSES if retry else ())
 
 

@@ -30,7 +30,6 @@ from countersign.cli.agent_token import (
 )
 from countersign.cli.arguments import (
     build_command_parser,
-    build_kubectl,
     build_kubectl_per_context,
     collect_kubectl_flags,
 )
@@ -108,7 +107,8 @@ def autorun_command(arguments: Sequence[str]) -> int:
         raise CountersignError(
             f"autorun needs Linux, macOS or WSL. On Windows, start each agent with: {get_program_name()} run AGENT -- COMMAND"
         )
-    files = [str(Path(file).absolute()) for file in build_kubectl(options).list_kubeconfig_files()]
+    kubectl = build_kubectl_per_context(options)[0]  # All contexts come from the same files.
+    files = [str(Path(file).absolute()) for file in kubectl.list_kubeconfig_files()]
     if (tool := detect_coding_tool(os.environ)) or any(map(is_agent_kubeconfig, files)):
         raise CountersignError(
             f"Only a person may change autorun, and this shell was started by {tool or ANY_TOOL}. Nothing was changed. If you are a person, run the command in your own terminal. If you are an AI agent, ask the person you work for. See {AUTORUN_DOCS}"
