@@ -62,7 +62,7 @@ def build_agent_manifests(
             "kind": "ServiceAccount",
             "metadata": {"name": name, "namespace": namespace},
         },
-        _build_identity(name, sponsors, account, shared=shared),
+        _build_identity(name, sponsors, [account], shared=shared),
         *(
             _build_role_binding(f"agent-{name}", AGENT_ROLE, [account], place)
             for place in write_scopes
@@ -89,31 +89,39 @@ def build_existing_account_manifests(
     """Returns the AgentIdentity for NAMESPACE/NAME, and its binding for change requests."""
     namespace, _, account_name = account.partition("/")
     subject = {"kind": "ServiceAccount", "namespace": namespace, "name": account_name}
-    identity = _build_identity(name, sponsors, subject, shared=shared)
+    identity = _build_identity(name, sponsors, [subject], shared=shared)
     if account_name == "*":  # RBAC has no wildcard for subjects
         subject = {"apiGroup": RBAC, "kind": "Group", "name": f"system:serviceaccounts:{namespace}"}
     return identity, build_change_request_role_binding(name, subject)
 
 
 def build_user_agent_manifests(
-    name: str, sponsors: Sequence[str], user: str, *, bind_group: str = "", shared: bool = False
+    name: str,
+    sponsors: Sequence[str],
+    users: Sequence[str],
+    *,
+    bind_group: str = "",
+    shared: bool = False,
 ) -> tuple[Json, Json | None]:
-    """Returns the AgentIdentity for a username or pattern, and its binding for change requests.
+    """Returns the AgentIdentity for usernames or patterns, and its binding for change requests.
 
     RBAC has no wildcard for subjects, so a pattern has a binding only with `bind_group`. That group
     stays out of the AgentIdentity: a session without it must still be an agent.
     """
-    subject = {"kind": "User", "name": user}
-    identity = _build_identity(name, sponsors, subject, shared=shared)
+    subjects = [{"kind": "User", "name": user} for user in users]
+    identity = _build_identity(name, sponsors, subjects, shared=shared)
+    bound = [{"apiGroup": RBAC, **subject} for subject in subjects if "*" not in subject["name"]]
     if bind_group:
-        subject = {"kind": "Group", "name": bind_group}
-    elif "*" in user:
+        bound.append({"apiGroup": RBAC, "kind": "Group", "name": bind_group})
+    if not bound:
         return identity, None
-    return identity, build_change_request_role_binding(name, {"apiGroup": RBAC, **subject})
+    return identity, build_change_request_role_binding(name, *bound)
 
 
-def _build_identity(name: str, sponsors: Sequence[str], account: Json, *, shared: bool) -> Json:
-    spec: Json = {"sponsors": list(sponsors), "subjects": [account]}
+def _build_identity(
+    name: str, sponsors: Sequence[str], subjects: Sequence[Json], *, shared: bool
+) -> Json:
+    spec: Json = {"sponsors": list(sponsors), "subjects": list(subjects)}
     if shared:  # Never false, so that repeating `add agent` without --shared removes no protection
         spec["shared"] = True
     return {
@@ -129,12 +137,12 @@ def derive_personal_agent_name(name: str, username: str) -> str:
     return derive_agent_name(f"{name}-{derive_reviewer_name(username)}")
 
 
-def build_change_request_role_binding(name: str, account: Json) -> Json:
+def build_change_request_role_binding(name: str, *subjects: Json) -> Json:
     """Returns the ClusterRoleBinding that gives an agent access to change requests.
 
     An agent that has `AGENT_ROLE` in the whole cluster does not need it.
     """
-    return _build_role_binding(f"agent-{name}-requests", _REQUESTS_ROLE, [account])
+    return _build_role_binding(f"agent-{name}-requests", _REQUESTS_ROLE, subjects)
 
 
 def build_bindings_of_limited_agent(name: str) -> list[Json]:

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from countersign.api.names import MANUAL
 from countersign.api.views import read_reviewer
 from countersign.cli.arguments import parse_text_argument
 from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects
@@ -20,7 +21,21 @@ _SESSIONS_EXAMPLE: Final = "arn:aws:sts::111122223333:assumed-role/ROLE/*"
 _SESSIONS_OF_ROLE: Final = re.compile(
     r"arn:aws[a-z-]*:sts::[0-9]+:assumed-role/[\w+=,.@-]+/\*", re.ASCII
 )
-_ROLE_OR_SESSION: Final = re.compile(r"arn:aws[a-z-]*:\w+::[0-9]+:(assumed-)?role/")
+_LIKELY_MISTAKES: Final = {
+    r"^arn:aws[a-z-]*:\w+::[0-9]+:(assumed-)?role/": f"does not cover all sessions of its role, and the others count as people. To cover them, write '{_SESSIONS_EXAMPLE}'.",
+    r"[,\s]": "is read as one username. To name several, repeat the option.",
+    r"^(serviceAccount|user):.+@": "looks like a member in Google's IAM. On GKE, the username is only the email address.",
+    r"^[a-z0-9-]+/[a-z0-9.-]+$": "is read as a username. For a ServiceAccount, use `add agent --account NAMESPACE/NAME`, or `protect --exempt system:serviceaccount:NAMESPACE:NAME`.",
+}
+"""The patterns of usernames that are valid but rarely meant, each with its warning."""
+# A subject of GitHub's OIDC, behind the cluster's username prefix, up to the end of the repository
+_GITHUB_REPOSITORY: Final = re.compile(r".*?repo:[^:/]+/[^:]+")
+_GITHUB_CONTEXTS: Final = (
+    "ref:refs/heads/BRANCH",
+    "ref:refs/tags/TAG",
+    "pull_request",
+    "environment:NAME",
+)
 
 
 def parse_user_argument(value: str) -> str:
@@ -38,10 +53,22 @@ def parse_user_argument(value: str) -> str:
     return user
 
 
-def warn_of_incomplete_role(user: str) -> Iterator[str]:
-    """People paste a role's ARN, or one session's username. Either is valid, but rarely meant."""
-    if _ROLE_OR_SESSION.match(user) and not is_glob(user):
-        yield f"Warning: {user} does not cover all sessions of its role, and the others count as people. To cover them, write '{_SESSIONS_EXAMPLE}'."
+def warn_of_likely_mistakes(user: str) -> Iterator[str]:
+    for pattern, warning in _LIKELY_MISTAKES.items():
+        if re.search(pattern, user) and not is_glob(user):
+            yield f"Warning: {user} {warning}"
+
+
+def warn_of_other_github_subjects(users: Sequence[str]) -> Iterator[str]:
+    """A wildcard would be no remedy: a pull request could then use the main branch's approvals."""
+    repositories = {match[0] for match in map(_GITHUB_REPOSITORY.match, users) if match}
+    if not repositories:
+        return
+    yield "Warning: GitHub gives one job several usernames. Register each with --user, or it counts as a person:"
+    for repository in sorted(repositories):
+        for context in _GITHUB_CONTEXTS:
+            yield f"  {repository}:{context}"
+    yield f"A new or renamed repository has the form repo:OWNER@ID/NAME@ID: {MANUAL}agents/ci.md#githubs-usernames"
 
 
 def check_users_are_not_people(cluster: KubectlClient, users: Sequence[str]) -> None:

@@ -93,6 +93,7 @@ def test_group_of_a_pattern_is_bound_but_identifies_nobody(cluster, run):
         "oidc:*",
         "*@shop.iam.gserviceaccount.com",
         "repo:acme/*",
+        "github:repo:acme/shop:*",
         "ci?",
         "arn:*:sts::111122223333:assumed-role/ci/*",
         "arn:aws:sts::*:assumed-role/ci/*",
@@ -114,10 +115,49 @@ def test_wildcard_stands_only_for_a_whole_session_name(run, command, user):
 
 @pytest.mark.parametrize("command", NAMING_A_USER)
 @pytest.mark.parametrize(
-    "user", ["arn:aws:iam::111122223333:role/ci", f"{ACCOUNT}:assumed-role/ci/run-1"]
+    ("user", "warning"),
+    [
+        ("arn:aws:iam::111122223333:role/ci", "does not cover all sessions"),
+        (f"{ACCOUNT}:assumed-role/ci/run-1", "does not cover all sessions"),
+        ("build,deploy", "is read as one username"),
+        ("build deploy", "is read as one username"),
+        (f"serviceAccount:{GOOGLE}", "looks like a member in Google's IAM"),
+        ("argocd/controller", "is read as a username"),
+        (GOOGLE, ""),
+        (SESSIONS, ""),
+        ("github:repo:acme/shop:ref:refs/heads/main", ""),
+    ],
 )
-def test_arn_of_a_role_or_of_one_session_gets_a_warning(run, command, user):
-    assert "does not cover all sessions" in run(f"{command} {user}")
+def test_username_that_is_rarely_meant_gets_a_warning(run, command, user, warning):
+    assert (f"Warning: {user} {warning}" in run(f"{command} '{user}'")) is bool(warning)
+
+
+def test_list_of_groups_gets_a_warning(run):
+    assert "a,b is read as one group" in run("add agent assisted --group a,b")
+
+
+def test_repeated_users_add_up(cluster, run):
+    command = f"add agent ci --user {GOOGLE} --user {SESSIONS} --user other --user {GOOGLE}"
+    assert "needs --bind-group" in run(command)
+    run(f"{command} --bind-group jobs")
+    subjects = get_spec(cluster, "agentidentities", "ci")["subjects"]
+    assert [subject["name"] for subject in subjects] == [GOOGLE, SESSIONS, "other"]
+    for name in (GOOGLE, "other", "jobs"):
+        assert list_bindings(cluster, name) == {("", "countersign-agent-requests")}
+
+
+@pytest.mark.parametrize(
+    "repository",
+    [
+        "github:repo:acme/shop",
+        "repo:acme@123/shop@456",
+        "https://token.actions.githubusercontent.com#repo:acme/shop",
+    ],
+)
+def test_other_usernames_of_a_github_job_are_shown_once(run, repository):
+    said = run(f"add agent ci --user {repository}:pull_request --user {repository}:environment:a")
+    assert "Register each with --user" in said
+    assert said.count(f" {repository}:ref:refs/heads/BRANCH ") == 1
 
 
 @pytest.mark.parametrize("command", NAMING_A_USER)
@@ -140,6 +180,12 @@ def test_user_must_match_no_reviewer_and_not_the_caller(cluster, run, command, u
     ("flags", "status", "says"),
     [
         ("--user ''", 2, "is not a username"),
+        ("--account ''", 2, "cannot be empty"),
+        ("--group ''", 2, "cannot be empty"),
+        ("--each ''", 2, "cannot be empty"),
+        ("--user a --user system:admin --user b", 2, "use --account"),
+        ("--user a --user alice --user b", 1, "matches the Reviewer alice"),
+        ("--user a --user dave --user b --sponsor dave", 1, "matches its sponsor"),
         ("--user 'ci '", 2, "is not a username"),
         ("--user system:serviceaccount:ci:bot", 2, "use --account"),
         (f"--user {GOOGLE} -n shop", 2, "do not change permissions"),

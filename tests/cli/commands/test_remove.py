@@ -129,7 +129,7 @@ def test_group_is_unregistered_by_hand_and_its_roles_are_then_removed(team):
 @pytest.mark.parametrize(("user", "group"), [("ci@example.com", ""), ("role/*", "ci-agents")])
 def test_user_is_unregistered_by_hand_and_its_binding_is_then_removed(team, user, group):
     before = deepcopy(team.objects)
-    team.put(*build_user_agent_manifests("ci", ["bob"], user, bind_group=group))
+    team.put(*build_user_agent_manifests("ci", ["bob"], [user], bind_group=group))
     assert "come from outside the cluster" in team.run("agent ci --yes", 1)
     assert not team.written
     del team.objects["agentidentities", "", "ci"]

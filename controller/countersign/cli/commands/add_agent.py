@@ -8,7 +8,7 @@ import argparse
 import sys
 from collections.abc import Iterable, Sequence
 from functools import partial
-from itertools import compress
+from itertools import compress, product
 from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
@@ -34,7 +34,8 @@ from countersign.cli.arguments import build_command_parser, build_kubectl, parse
 from countersign.cli.ci_users import (
     check_users_are_not_people,
     parse_user_argument,
-    warn_of_incomplete_role,
+    warn_of_likely_mistakes,
+    warn_of_other_github_subjects,
 )
 from countersign.cli.existing_account import list_registration_warnings, may_apply_binding
 from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects, run_concurrently
@@ -67,7 +68,14 @@ def agent_command(arguments: Sequence[str]) -> int:
     _check_flags(parser, options)
     _check_user_flags(parser, options)
     options.read = list(dict.fromkeys(options.read))
+    options.user = list(dict.fromkeys(options.user))
     if options.group:
+        if "," in options.group:
+            _print_notes(
+                [
+                    f"Warning: {options.group} is read as one group. To name several, repeat the command."
+                ]
+            )
         return apply_or_print_manifests(
             options, build_group_agent_manifests(options.name, options.group)
         )
@@ -149,8 +157,10 @@ def _build_parser() -> argparse.ArgumentParser:
     others.add_argument(
         "--user",
         type=parse_user_argument,
+        action="append",
+        default=[],
         metavar="USER",
-        help="use this username of hosted CI, which keeps its permissions; * may stand for an IAM role's session name. The agent is shared, unless --sponsor names everybody who can trigger it",
+        help="use this username of hosted CI, which keeps its permissions (repeatable); * may stand for an IAM role's session name. The agent is shared, unless --sponsor names everybody who can trigger it",
     )
     parser.add_argument(
         "--bind-group",
@@ -169,6 +179,9 @@ def _build_parser() -> argparse.ArgumentParser:
 
 def _check_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
     """Exits with a usage error if flags contradict each other, or if --account is malformed."""
+    # An unset shell variable would otherwise create a ServiceAccount with cluster-wide permissions.
+    if "" in (options.account, options.group, options.each):
+        parser.error("--account, --group and --each cannot be empty: give a name")
     keeps_permissions = options.account or options.group or options.user
     is_one_agent_per_person = options.each or options.group
     if keeps_permissions and (options.namespace or options.read):
@@ -194,12 +207,13 @@ def _check_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -
 
 
 def _check_user_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
-    user, group = options.user or "", options.bind_group
-    if user.startswith("system:"):
-        parser.error(f"--user {user}: for a ServiceAccount, use --account NAMESPACE/NAME")
+    for user in options.user:
+        if user.startswith("system:"):
+            parser.error(f"--user {user}: for a ServiceAccount, use --account NAMESPACE/NAME")
+    group = options.bind_group
     if group is None:
         return
-    if not is_glob(user):
+    if not any(map(is_glob, options.user)):
         parser.error("--bind-group is only for a --user that ends in *: remove --bind-group")
     if not group.strip() or is_glob(group) or group.startswith("system:"):
         parser.error(f"--bind-group {group!a}: name a group that only the role's sessions have")
@@ -211,7 +225,7 @@ def _check_kind_of_existing_agent(cluster: KubectlClient, options: argparse.Name
     An example is --user for an agent that has a ServiceAccount, or the reverse. The two subjects'
     permissions would be mistaken for each other's, and `remove agent` could remove neither.
     """
-    identity, _ = build_user_agent_manifests(options.name, [], "")
+    identity, _ = build_user_agent_manifests(options.name, [], [])
     existing = read_agent(get_existing_object(cluster, identity))
     kinds = {subject.kind for subject in existing.subjects}
     wanted = "User" if options.user else "ServiceAccount"
@@ -224,18 +238,20 @@ def _check_kind_of_existing_agent(cluster: KubectlClient, options: argparse.Name
 
 def _register_user(options: argparse.Namespace, sponsors: Sequence[str]) -> int:
     if not is_dry_run(options):
-        check_users_are_not_people(build_kubectl(options), [options.user])
-    for sponsor in (*options.sponsor, *sponsors):
-        if matches_username_pattern(options.user, sponsor):
+        check_users_are_not_people(build_kubectl(options), options.user)
+    for user, sponsor in product(options.user, (*options.sponsor, *sponsors)):
+        if matches_username_pattern(user, sponsor):
             raise CountersignError(
-                f"{options.user} matches its sponsor {sponsor}. Nothing was changed. Give the job a role or account that no person uses."
+                f"{user} matches its sponsor {sponsor}. Nothing was changed. Give the job a role or account that no person uses."
             )
     is_shared = options.shared or not options.sponsor
     identity, binding = build_user_agent_manifests(
         options.name, sponsors, options.user, bind_group=options.bind_group or "", shared=is_shared
     )
-    notes = list(warn_of_incomplete_role(options.user))
-    if not binding:
+    notes = list(warn_of_other_github_subjects(options.user))
+    for user in options.user:
+        notes += warn_of_likely_mistakes(user)
+    if any(map(is_glob, options.user)) and not options.bind_group:
         notes.append(
             "RBAC has no wildcards. Unless the role's sessions can read change requests already, `wait` needs --bind-group with a group that they have."
         )

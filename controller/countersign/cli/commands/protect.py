@@ -23,7 +23,7 @@ from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.ci_users import (
     check_users_are_not_people,
     parse_user_argument,
-    warn_of_incomplete_role,
+    warn_of_likely_mistakes,
 )
 from countersign.cli.kubectl import KubectlClient, list_if_allowed, list_objects
 from countersign.cli.program_name import get_program_name
@@ -191,7 +191,7 @@ def _print_notes_on_pipelines(options: argparse.Namespace) -> None:
             f"Cloud identities, such as IAM roles and Google service accounts, count as people. To let such a pipeline delete without approval, use --exempt USER: {MANUAL}agents/ci.md#exempt-a-pipeline"
         )
     for user in options.exempt:
-        notes += warn_of_incomplete_role(user)
+        notes += warn_of_likely_mistakes(user)
         notes.append(
             f"Once {user} is exempt, whoever can assume that role or use its credentials needs no approval from this environment."
         )
