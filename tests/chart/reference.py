@@ -23,8 +23,8 @@ VALUES: Final = CHART / "values.yaml"
 SCHEMA: Final = CHART / "values.schema.json"
 PAGE: Final = ROOT / "docs/reference/helm-values.md"
 WITHOUT_EFFECT: Final = CHART / "files" / "without-effect.yaml"
-# Helm passes this value to every chart.
-OF_HELM: Final = "global"
+# Helm passes these values to a dependency. A default for `enabled` would override the parent's tags.
+OF_HELM: Final = frozenset({"enabled", "global"})
 _KEY: Final = re.compile(r"^( *)([A-Za-z][A-Za-z0-9]*):")
 _PAGE_NAMED: Final = re.compile(r"\bdocs/[a-z/-]+\.md\b")
 _WIDTH: Final = 140
@@ -144,9 +144,7 @@ def _add_property_names(node: Any) -> None:
             _add_property_names(part)
     elif isinstance(node, dict):
         if forbids_unknown_keys(node) and isinstance(node.get("properties"), dict):
-            names = sorted(node["properties"].keys() - {OF_HELM})
-            if OF_HELM in node["properties"]:
-                names.append(OF_HELM)
+            names = sorted(node["properties"])
             position = list(node).index("additionalProperties") + 1
             entries = [(key, part) for key, part in node.items() if key != "propertyNames"]
             node.clear()

@@ -50,15 +50,14 @@ def test_every_value_in_the_schema_appears_in_values_yaml() -> None:
     """Deprecated values are exempt; test_values.py covers them."""
 
     def check(shown: dict[str, Any], node: dict[str, Any], way: str) -> None:
-        assert {name for name, each in node["properties"].items() if "deprecated" not in each} - {
-            OF_HELM
-        } == set(shown), way
+        current = {name for name, each in node["properties"].items() if "deprecated" not in each}
+        assert current == set(shown), way
         for name, default in shown.items():
             inner = resolve_ref(node["properties"][name], READ)
             if isinstance(default, dict) and default and forbids_unknown_keys(inner):
                 check(default, inner, f"{way}.{name}")
 
-    check(DEFAULTS, READ, "values")
+    check(DEFAULTS | dict.fromkeys(OF_HELM), READ, "values")
 
 
 def test_every_object_in_the_values_schema_forbids_unknown_keys() -> None:

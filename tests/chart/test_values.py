@@ -250,3 +250,11 @@ def test_chart_requires_kubernetes_1_33_or_newer(chart: Chart) -> None:
         match=r"Kubernetes v1.32.9 is too old: Countersign needs the admission policies of 1.33 or newer",
     ):
         chart.objects(kubernetes="1.32.9")
+
+
+def test_chart_accepts_the_values_that_helm_passes_to_a_dependency(chart: Chart) -> None:
+    assert chart.objects({**NAMED, "enabled": True, "global": {"a": "b"}}) == chart.objects()
+
+
+def test_chart_is_not_installed_if_no_condition_reads_that_it_is_disabled(chart: Chart) -> None:
+    assert "only as the condition" in chart.get_validation_error({"enabled": False})

@@ -4,6 +4,9 @@
 {{- define "countersign.faults.values" -}}
 {{- $faults := list -}}
 {{- $environment := .Values.default -}}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) -}}
+{{- $faults = append $faults "enabled=false works only as the condition of a dependency. Add that condition to the parent's Chart.yaml, or remove the value." -}}
+{{- end -}}
 {{- if and .Values.apiServerClient.ca (not .Values.apiServerClient.commonNames) -}}
 {{- $faults = append $faults "apiServerClient.ca needs apiServerClient.commonNames: the CA also issues certificates to other clients. List the common names of the API server's client certificate." -}}
 {{- end -}}
