@@ -23,6 +23,7 @@ def test_doctor_confirms_protection_and_detects_an_outage(cluster, tmp_path):
         "it is a cluster-admin"
     )
     assert "CanEnterPods" not in asked_for, "indirect bypasses are normal"
+    assert asked_for.count("enforces neither baseline nor restricted") == 1
     cluster.stop_webhook()
     try:
         ran = admin.run("kubectl countersign doctor")

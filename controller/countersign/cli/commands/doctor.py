@@ -152,7 +152,10 @@ def collect_findings(
     Raises KubectlError if Countersign's custom resources cannot be read.
     """
     from countersign.cli.access import fetch_rbac  # noqa: PLC0415  # Imported lazily, like the next
-    from countersign.cli.commands.doctor_namespaces import check_agents_watch_their_namespaces  # noqa: PLC0415  # Imported lazily, like the next
+    from countersign.cli.commands.doctor_namespaces import (  # noqa: PLC0415  # Imported lazily, like the next
+        check_agents_watch_their_namespaces,
+        check_pod_security,
+    )
     from countersign.cli.commands.doctor_people import check_people, doubt_held_user  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor_proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
         check_deletion_is_denied,
@@ -270,6 +273,7 @@ def collect_findings(
         *_report_absence_of_direct_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, objects.service_accounts),
         *check_token_secrets(objects, rbac),
+        *check_pod_security(objects, rbac),
         *_check_privileged_accounts(environments),
     ]
     for check in checks:

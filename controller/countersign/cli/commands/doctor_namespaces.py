@@ -1,15 +1,54 @@
-"""Checks for `doctor` that the agents of `add agent -n` may watch their own namespaces."""
+"""Checks for `doctor` the namespaces in which agents work."""
 
 import shlex
 from collections.abc import Iterator, Sequence
+from typing import Final
 
+from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.api.views import AgentView
-from countersign.cli.access import RbacObjects
+from countersign.cli.access import RbacObjects, list_agent_grants
 from countersign.cli.agent_setup import AGENTS_NAMESPACE
-from countersign.cli.commands.doctor_setup import Finding, FindingState
-from countersign.kube.document import get_name, get_namespace
+from countersign.cli.commands.doctor_setup import (
+    MAX_NAMES_LISTED,
+    ClusterObjects,
+    Finding,
+    FindingState,
+)
+from countersign.kube.document import get_name, get_namespace, get_string
+from countersign.kube.words import format_truncated_list
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.evaluate import Rbac, find_permission_scopes
+
+_LEVEL_LABEL: Final = "pod-security.kubernetes.io/enforce"
+
+
+def check_pod_security(objects: ClusterObjects, rbac: RbacObjects | None) -> Iterator[Finding]:
+    """Warns once of the namespaces in which an agent may create pods, and no label limits them.
+
+    It does not count as a bypass, because the cluster may have a default level, which we cannot
+    read. For the same reason, the remedy is no command.
+    """
+    if rbac is None:
+        return
+    parsed = rbac.parse()
+    granted_in: set[str] = set()
+    for identity in map(parse_agent_identity, objects.identities):
+        scopes = find_permission_scopes(list_agent_grants(identity, parsed), "create", "", "pods")
+        granted_in.update(scope.namespace for scope in scopes if not scope.names)
+    exposed = set()
+    for namespace in objects.namespaces:
+        level = get_string(namespace, "metadata", "labels", _LEVEL_LABEL)
+        if level not in ("baseline", "restricted"):
+            exposed.add(get_name(namespace))
+    if "" not in granted_in:  # "" stands for all namespaces
+        exposed &= granted_in
+    exposed.discard(objects.own_namespace)  # A policy denies agents' writes there.
+    if exposed:
+        yield Finding(
+            FindingState.CHECK,
+            f"Agents may create pods in namespaces whose Pod Security label enforces neither baseline nor restricted: {format_truncated_list(sorted(exposed), MAX_NAMES_LISTED)}. Without Pod Security, an agent can let another ServiceAccount start a pod with access to the node.",
+            f"first check whether the cluster has a default level, because a label below it would weaken it. Then set the label {_LEVEL_LABEL} to baseline or restricted. Where pods need host access, as in kube-system, remove the agents' permissions instead",
+        )
 
 
 def check_agents_watch_their_namespaces(
