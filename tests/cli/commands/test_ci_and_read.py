@@ -232,6 +232,20 @@ def test_exemptions_are_added_once_and_kept(cluster, run):
     assert [subject["name"] for subject in exempt] == [SESSIONS, GOOGLE]
 
 
+def test_environment_with_a_selector_is_changed_by_its_name(cluster, run):
+    assert "not found" in run(f"protect production --exempt {GOOGLE}", 1)
+    run("protect production --selector tier=production --required 1 --from People")
+    before = dict(get_spec(cluster, "protectedenvironments", "production"))
+    run(f"protect production --exempt {GOOGLE}")
+    after = get_spec(cluster, "protectedenvironments", "production")
+    assert after == before | {"except": [{"kind": "User", "name": GOOGLE}]}
+
+
+def test_namespace_is_not_mistaken_for_an_environment_of_the_same_name(run):
+    run("protect vault --selector tier=production --required 1")
+    assert "Repeat its --selector" in run("protect vault --from People", 1)
+
+
 @pytest.mark.parametrize("user", [SESSIONS, "system:serviceaccount:agents:kiro"])
 def test_agent_is_not_exempted(run, user):
     run(f"add agent ci --user {SESSIONS}")
@@ -278,7 +292,8 @@ def test_read_alone_grants_no_write_access_even_after_a_command_without_flags(
     assert "Nothing to do" in run(f"{command} --read vault")
     assert "Nothing to do" in run(command)
     watching = ("", f"countersign-agent-{agent}-namespaces")
-    assert list_bindings(cluster, agent) == {("vault", "view"), watching}
+    requests = ("", "countersign-agent-requests")  # Older plugins recognise a limited agent by it.
+    assert list_bindings(cluster, agent) == {("vault", "view"), watching, requests}
 
 
 def test_later_write_access_is_granted_and_ends_the_promise_of_read(cluster, run):

@@ -25,7 +25,7 @@ from countersign.cli.ci_users import (
     parse_user_argument,
     warn_of_likely_mistakes,
 )
-from countersign.cli.kubectl import KubectlClient, list_if_allowed, list_objects
+from countersign.cli.kubectl import KubectlClient, KubectlError, list_if_allowed, list_objects
 from countersign.cli.program_name import get_program_name
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.resource_names import validate_namespace_name
@@ -69,7 +69,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         "namespace",
         metavar="NAMESPACE",
         type=validate_namespace_name,
-        help="the namespace to protect; with --selector, a name for the ProtectedEnvironment",
+        help="the namespace to protect, or an existing environment; with --selector, a name for the ProtectedEnvironment",
     )
     parser.add_argument(
         "-l",
@@ -147,7 +147,7 @@ def protect_command(arguments: Sequence[str]) -> int:
             ],
         )
     cluster = build_kubectl(options)
-    old = get_existing_environment(cluster, name, labels)
+    old = _get_environment_to_change(cluster, name, labels)
     document = build_environment_manifest(
         name,
         options.required,
@@ -301,6 +301,21 @@ def _build_default_spec(namespace: str, labels: Mapping[str, str] | None) -> Jso
     return spec
 
 
+def _get_environment_to_change(
+    cluster: KubectlClient, name: str, labels: Mapping[str, str] | None
+) -> JsonObject:
+    """If no namespace has the name, it may be that of an environment that Helm does not manage."""
+    try:
+        return get_existing_environment(cluster, name, labels)
+    except KubectlError as error:
+        if not error.is_not_found:
+            raise
+        found = get_existing_object(cluster, build_environment_manifest(name))
+        if not found or read_environment(found).is_from_chart:
+            raise
+        return found
+
+
 def get_existing_environment(
     cluster: KubectlClient, namespace: str, labels: Mapping[str, str] | None = None
 ) -> JsonObject:
@@ -317,7 +332,7 @@ def get_existing_environment(
         name = get_name(found)
         raise CountersignError(
             f"ProtectedEnvironment {name} already exists and selects other namespaces. "
-            f"{'Choose another name, or change it' if labels else 'Change it'}: kubectl edit protectedenvironments.{GROUP} {name}"
+            f"{'Choose another name' if labels else 'Repeat its --selector'}, or change it: kubectl edit protectedenvironments.{GROUP} {name}"
         )
     return found
 
