@@ -3,8 +3,6 @@
 `on_deletion` is notified of deletions without approval, with the command to restore them.
 """
 
-import re
-
 import pytest
 
 from countersign.kube.clock import SystemClock
@@ -140,21 +138,11 @@ def shop(cluster, messages):
 @pytest.fixture
 def deletions(cluster, folder, messages):
     """The notifications sent to a new address under `on_deletion`."""
-
-    def read_progress():
-        secrets = cluster.api.list(
-            path("secrets", namespace="countersign"),
-            fieldSelector="metadata.name=countersign-notified",
-        )
-        return re.findall(
-            r'"since":"[^"]+"', str([secret["metadata"].get("annotations") for secret in secrets])
-        )
-
-    before = read_progress()
     with run_http_server() as (port, received):
         (folder / ".new").write_text(f"json://127.0.0.1:{port}/hook\n")
         (folder / ".new").rename(folder / "on_deletion")
-        waiting.until(lambda: read_progress() not in ([], before), "the address was to be seen")
+        waiting.until(lambda: received, "the first message was to arrive", timeout=120)
+        received.clear()
         yield received
 
 

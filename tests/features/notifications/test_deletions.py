@@ -318,15 +318,18 @@ def test_address_gets_only_the_deletions_since_it_was_last_set(scenario):
     scenario.delete("namespaces", "while-removed")
     assert scenario.run(10 * MINUTE) == []
     scenario.notifying.write_addresses(on_deletion=CHAT)
-    assert scenario.run() == []
+    assert list_commands(scenario.read_message()) == []
     shop = scenario.delete("namespaces", "shop")
     scenario.notifying.write_addresses(on_deletion=f"{CHAT}\n{PAGER}")
-    assert list_commands(scenario.read_message()) == [shop.name]
+    commands = sorted((url, list_commands(message)) for url, message in scenario.run())
+    assert commands == [(CHAT, [shop.name]), (PAGER, [])]
 
 
-def test_address_gets_nothing_else_and_its_removal_is_an_event(scenario):
+def test_address_gets_a_first_message_and_its_removal_is_an_event(scenario):
     scenario.notifying.write_addresses(on_deletion=PAGER)
-    assert scenario.run() == []
+    [(url, message)] = scenario.run()
+    assert url == PAGER
+    assert "sends one when a namespace, PVC or CRD is deleted" in message
     assert [event["reason"] for event in scenario.operator.take_new_events()] == ["AddressRemoved"]
     recipients = parse_recipients({"on_deletion": CHAT}, scenario.post.check_url)
     assert not recipients.list_all_addresses()

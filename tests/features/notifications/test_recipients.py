@@ -1,5 +1,7 @@
 """Tests for reading the Secret of notification addresses, as the kubelet mounts it."""
 
+import pytest
+
 from countersign.features.notifications.recipients import (
     Recipients,
     parse_recipients,
@@ -88,3 +90,10 @@ def test_recipient_lookup_ignores_username_case():
         "bob",
         "phone",
     }
+
+
+@pytest.mark.parametrize("key", ["on-deletion", "onDeletion", "ON_DELETION", "on_delete"])
+def test_misspelt_on_deletion_is_reported_and_is_not_a_person(key):
+    recipients = parse_recipients({key: "a://chat"}, FakeNotificationSender().check_url)
+    error = f"the key {key} gets no notifications: rename it to on_deletion"
+    assert recipients == Recipients(errors=(error,))

@@ -2,14 +2,19 @@
 
 import json
 import re
+from datetime import timedelta
 
 import pytest
 import requests
 
 from countersign.features.notifications.apprise import AppriseSender
+from countersign.features.notifications.messages import build_accidents_notification
+from countersign.features.notifications.recipients import parse_recipients
+from countersign.operator.accidents import Accident
 from countersign.operator.reports import Notification
 from countersign.presentation.markup import escape_markup
 from tests.support.notifications import run_http_server, run_mail_server
+from tests.support.objects import NOW
 
 # apprise imports imghdr on Python versions that still have it.
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
@@ -27,6 +32,7 @@ SERVICES = {
     "Google Chat": "gchat://workspace/key/token",
     "Telegram": TELEGRAM,
     "Telegram with Markdown": f"{TELEGRAM}?format=markdown",
+    "PagerDuty": "pagerduty://integration@key",
     "mail": "",
 }
 ATTACKS = {
@@ -52,10 +58,12 @@ def deliver(monkeypatch):
             request.url = f"http://127.0.0.1:{port}/"
             return send(session, request, **{**options, "proxies": {}})
 
-        def deliver_text(service, text):
+        def deliver_text(service, text="", notification=None):
             line = escape_markup(text)
             mail = f"mailto://127.0.0.1:{mail_port}?from=c@example.org&to=b@example.org"
-            AppriseSender().send(SERVICES[service] or mail, Notification(line, line))
+            AppriseSender().send(
+                SERVICES[service] or mail, notification or Notification(line, line)
+            )
             if service == "mail":
                 [message] = mails
                 return f"{message['Subject']}\n{message.get_body().get_content()}"
@@ -79,3 +87,20 @@ def test_mentions_links_and_markup_arrive_inert(deliver, service):
     received = deliver(service, f"{' '.join(ATTACKS)} END")
     assert "END" in received
     assert [text for text, active in ATTACKS.items() if re.search(active, received)] == []
+
+
+@pytest.mark.parametrize("service", ["Teams", "PagerDuty", "Discord"])
+@pytest.mark.parametrize("name", ["shop", "shop-eu-1-staging", "a-" * 31])
+def test_message_about_many_accidents_arrives_whole(deliver, service, name):
+    accident = Accident("argo", [f"namespace {name}"], NOW, NOW, timedelta(), "change-3f9a1c2e")
+    notification = build_accidents_notification([accident] * 20, "prod-eu-1")
+    received = deliver(service, notification=notification)
+    assert re.search("3f9a1c2e.*To list deletions:.*kubectl countersign undo", received)
+
+
+@pytest.mark.parametrize("separator", [",", ", ", ";", " "])
+def test_addresses_on_one_line_are_split_but_links_in_an_address_are_not(separator):
+    with_link = f"ntfy://ntfy.invalid/topic?actions=view,Open{separator}https://example.com"
+    text = f"{SLACK}{separator}{DISCORD}\n{with_link}"
+    recipients = parse_recipients({"on_deletion": text}, AppriseSender().check_url)
+    assert {address.url for address in recipients.on_deletion} == {SLACK, DISCORD, with_link}

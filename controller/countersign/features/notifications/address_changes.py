@@ -1,7 +1,7 @@
 """Notifies an address when somebody adds it to the notification Secret, or removes it.
 
 So a team sees at once that an address works, and nobody can silence an address secretly. An address
-under `on_deletion` gets neither message, so only an Event reports its removal.
+under `on_deletion` gets no last message, so only an Event reports its removal.
 """
 
 import asyncio
@@ -114,7 +114,7 @@ class AddressChangeReconciler:
         notification = (
             build_address_added_notification if is_new else build_address_removed_notification
         )(address, snapshot.cluster.name)
-        notified = [] if address.name == ON_DELETION else [address]
+        notified = [address] if is_new or address.name != ON_DELETION else []
         self._pending_deliveries[address] = self._outbox.enqueue(
             f"address {address.name} {address.url}", notification, notified, self._clock.now()
         )

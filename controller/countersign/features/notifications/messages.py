@@ -12,7 +12,7 @@ from countersign.api.protected_kinds import SCALABLE_KINDS, SERVICES
 from countersign.api.types import Approval, ChangeRequest
 from countersign.api.usernames import omit_short_names
 from countersign.api.v1alpha1 import render_change_request
-from countersign.features.notifications.recipients import Address
+from countersign.features.notifications.recipients import ON_DELETION, Address
 from countersign.kube.document import JsonObject
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
@@ -36,8 +36,9 @@ from countersign.presentation.warnings import list_warnings
 # The maximum number of notifications that are combined into one message
 _MAX_BATCH_SHOWN: Final = 10
 _MAX_CHANGES_LISTED: Final = 5  # The maximum number of changes listed for one request
-# With its title and last lines, a message about accidents then fits Discord's 2,000 characters.
-_MAX_ACCIDENTS_LENGTH: Final = 1600
+# This includes the title. With its last lines and apprise's escaping, a message about accidents
+# then fits the 1,000 characters of Teams and Rocket.Chat, and the 1,024 of PagerDuty.
+_MAX_ACCIDENTS_LENGTH: Final = 850
 _MAX_OBJECTS_NAMED: Final = 3
 _MAX_NAME_LENGTH: Final = 150
 
@@ -136,9 +137,12 @@ def _format_ui_link(request: ChangeRequest, ui_host: str) -> list[str]:
 
 def build_address_added_notification(address: Address, cluster: str) -> Notification:
     """The first notification to a new address."""
+    text = "Countersign sends one when a change request needs approval, and when it is decided.\nTo list the pending ones: kubectl countersign"
+    if address.name == ON_DELETION:
+        text = "Where recordDeletions is Always, Countersign sends one when a namespace, PVC or CRD is deleted without approval."
     return Notification(
         f"Notifications for {address.name} about {cluster} now go to this address",
-        "Countersign sends one when a change request needs approval, and when it is decided.\nTo list the pending ones: kubectl countersign",
+        text,
     )
 
 
@@ -155,9 +159,12 @@ def build_address_removed_notification(address: Address, cluster: str) -> Notifi
 def build_accidents_notification(accidents: Sequence[Accident], cluster: str) -> Notification:
     """The longest-lived objects come first, so that short-lived ones do not push them out."""
     ordered = sorted(accidents, key=lambda accident: accident.lifetime, reverse=True)
+    others = f", and {len(ordered) - 1} more" if len(ordered) > 1 else ""
+    first = truncate(ordered[0].objects[0], _MAX_NAME_LENGTH)
+    title = escape_markup(f"Deleted without approval on {cluster}: {first}{others}")
     parts: list[str] = []
     for part in map(_describe_accident, ordered):
-        if sum(map(len, parts)) + len(part) > _MAX_ACCIDENTS_LENGTH:
+        if parts and sum(map(len, [title, *parts, part])) > _MAX_ACCIDENTS_LENGTH:
             break
         parts.append(part)
     if hidden := ordered[len(parts) :]:
@@ -165,13 +172,7 @@ def build_accidents_notification(accidents: Sequence[Accident], cluster: str) ->
         parts.append(
             f"And {len(hidden)} more, of which the first expires at {until}. To list deletions:\nkubectl countersign undo"
         )
-    others = f", and {len(ordered) - 1} more" if len(ordered) > 1 else ""
-    first = truncate(ordered[0].objects[0], _MAX_NAME_LENGTH)
-    return Notification(
-        escape_markup(f"Deleted without approval on {cluster}: {first}{others}"),
-        "\n\n".join(parts),
-        tone="warning",
-    )
+    return Notification(title, "\n\n".join(parts), tone="warning")
 
 
 def _describe_accident(accident: Accident) -> str:

@@ -16,6 +16,8 @@ from countersign.api.usernames import casefold_username
 
 EVERYONE: Final = "everyone"
 ON_DELETION: Final = "on_deletion"
+_LIKE_ON_DELETION: Final = re.compile(r"on[-_.]?delet(e|ions?)", re.IGNORECASE)
+_BETWEEN_URLS: Final = re.compile(r"[,;\s]+(?=\w+://)")
 # This prefix cannot clash with a Reviewer's name, which never has an underscore
 _TEAM_PREFIX: Final = "team_"
 # Characters that are not allowed in a Secret's key
@@ -41,7 +43,7 @@ class Address:
 class Recipients:
     """Notification addresses by recipient name.
 
-    `errors` has a message for each line that is not a valid address. The addresses in
+    `errors` has a message for each invalid line and misspelt key. The addresses in
     `on_deletion` are not among the `entries`, since they get nothing but deletions (deletions.py).
     """
 
@@ -108,22 +110,33 @@ def split_mail_url_by_recipient(url: str) -> tuple[str, ...]:
     )
 
 
+def _split_urls(line: str, check_url: Callable[[str], str]) -> list[str]:
+    """Splits a list of addresses, but not one address that has a list of links as a parameter."""
+    if not line:
+        return []
+    urls = _BETWEEN_URLS.split(line)
+    has_second_address = any(not check_url(url) for url in urls[1:])
+    return urls if has_second_address else [line]
+
+
 def parse_recipients(
     url_lists_by_name: Mapping[str, str], check_url: Callable[[str], str]
 ) -> Recipients:
-    """Parses one URL per line. `check_url` returns why a URL is invalid, or "" if it is valid."""
+    """Parses lines of URLs. `check_url` returns why a URL is invalid, or "" if it is valid."""
     entries: defaultdict[str, set[Address]] = defaultdict(set)
     faults: list[str] = []
     for name, text in url_lists_by_name.items():
+        if name != ON_DELETION and _LIKE_ON_DELETION.fullmatch(name):
+            faults.append(f"the key {name} gets no notifications: rename it to {ON_DELETION}")
+            continue
         for number, line in enumerate(text.splitlines(), 1):
-            if not (url := line.strip()):
-                continue
-            if why := check_url(url):
-                faults.append(f"line {number} of {name} {why}")
-            else:
-                entries[name].update(
-                    Address(name, each) for each in split_mail_url_by_recipient(url)
-                )
+            for url in _split_urls(line.strip(), check_url):
+                if why := check_url(url):
+                    faults.append(f"line {number} of {name} {why}")
+                else:
+                    entries[name].update(
+                        Address(name, each) for each in split_mail_url_by_recipient(url)
+                    )
     on_deletion = frozenset(entries.pop(ON_DELETION, ()))
     return Recipients(
         {name: frozenset(entry) for name, entry in entries.items()}, tuple(faults), on_deletion
