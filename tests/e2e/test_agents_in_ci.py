@@ -119,6 +119,21 @@ def test_sessions_share_an_approval_and_roles_do_not(cluster, register, alice):
     assert any(re.match("agent ci: .* is unknown", message) for message in messages), messages
 
 
+@ANOTHER_FORM
+def test_pull_request_cannot_use_the_approval_of_the_main_branch(cluster, register):
+    on_main = USERNAMES["GitHub"]
+    for_pull_request = on_main.replace("ref:refs/heads/main", "pull_request")
+    register(on_main, f"--user {for_pull_request} --sponsor alice")
+    shop = cluster.namespace("shop")
+    main_job = log_in(cluster, on_main, shop)
+    other_job = log_in(cluster, for_pull_request, shop)
+
+    request = cluster.delete_namespace(main_job, shop).held()
+    cluster.approve(request, "bob")
+    assert cluster.delete_namespace(other_job, shop).held() != request
+    cluster.delete_namespace(main_job, shop).passed()
+
+
 def test_exempt_pipeline_deletes_a_namespace_and_a_later_exemption_needs_approval(cluster, alice):
     payments = cluster.namespace("payments")
     google = USERNAMES["GKE"].replace("ci-agent", "deploy")
