@@ -12,7 +12,7 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True)
 class Accident:
-    """Deletions that went together. `who` and `objects` are untrusted text."""
+    """Deletions that went together. `who`, `objects` and `causes` are untrusted text."""
 
     who: str
     objects: Sequence[str]
@@ -24,6 +24,8 @@ class Accident:
     """That of the longest-lived of the `objects`."""
     undo_arguments: str
     """They contain nothing that a shell or a chat service would interpret."""
+    causes: Sequence[str] = ()
+    """What `who` deleted, if Kubernetes then deleted some of the `objects` as dependents."""
 
 
 class AccidentFinder(Protocol):

@@ -139,7 +139,8 @@ def test_crd_with_the_pvcs_of_its_objects_is_one_item(scenario):
     assert scenario.run(MINUTE) == [], "the accident is not over"
     scenario.world.drop(pvc.place.api_path)
     message = scenario.read_message()
-    assert "argo deleted CRD clusters．example．com, PVC blog/data, PVC shop/data at" in message
+    assert "argo deleted CRD clusters．example．com at" in message
+    assert "PVC blog/data, PVC shop/data went with that" in message
     assert list_commands(message) == [crd.name]
 
 
@@ -147,8 +148,21 @@ def test_pvc_that_went_with_its_owner_is_restored_with_it(scenario):
     db = scenario.delete("clusters", "shop/db")
     scenario.delete_pvc("shop/data", COLLECTOR, owners=(db.uid,))
     message = scenario.read_message()
-    assert "argo deleted PVC shop/data at" in message
+    assert "argo deleted clusters shop/db at" in message
     assert list_commands(message) == [db.name]
+
+
+@pytest.mark.parametrize(
+    ("resource", "name"),
+    [("configmaps", "shop/old"), ("persistentvolumeclaims", "shop/old"), ("namespaces", "old")],
+)
+def test_deleter_of_an_owner_is_not_said_to_have_deleted_the_pvc(scenario, resource, name):
+    owner = scenario.delete(resource, name, "alice")
+    scenario.delete("secrets", "shop/unrelated", "alice")
+    between = scenario.delete("secrets", "shop/between", COLLECTOR, owners=(owner.uid,))
+    scenario.delete_pvc("shop/data", COLLECTOR, owners=(between.uid,))
+    summary = scenario.read_message().splitlines()[1]
+    assert re.match(rf"alice deleted \w+ {name} at .*\. PVC shop/data went with that", summary)
 
 
 def test_prune_within_a_namespace_is_restored_as_a_whole(scenario):

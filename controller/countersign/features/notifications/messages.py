@@ -177,14 +177,22 @@ def build_accidents_notification(accidents: Sequence[Accident], cluster: str) ->
 
 def _describe_accident(accident: Accident) -> str:
     who = truncate(accident.who, _MAX_NAME_LENGTH)
-    names = [truncate(name, _MAX_NAME_LENGTH) for name in accident.objects]
-    what = format_truncated_list(names, _MAX_OBJECTS_NAMED)
+    deleted = accident.causes or accident.objects
+    summary = f"{who} deleted {_format_objects(deleted)} at {format_time(accident.at)}."
+    known = set(deleted)
+    if dependents := [name for name in accident.objects if name not in known]:
+        summary += f" {_format_objects(dependents)} went with that, through owner references."
     lines = [
-        escape_markup(f"{who} deleted {what} at {format_time(accident.at)}."),
+        escape_markup(summary),
         f"A cluster administrator can restore what was saved until {format_time(accident.until)}:",
         f"kubectl countersign undo {accident.undo_arguments}".rstrip(),
     ]
     return "\n".join(lines)
+
+
+def _format_objects(objects: Sequence[str]) -> str:
+    names = [truncate(name, _MAX_NAME_LENGTH) for name in objects]
+    return format_truncated_list(names, _MAX_OBJECTS_NAMED)
 
 
 def combine_notifications(notifications: Sequence[Notification]) -> Notification:

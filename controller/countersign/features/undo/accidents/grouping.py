@@ -61,17 +61,42 @@ def describe_accident(group: Sequence[HistoryEntry], gone: Iterable[HistoryEntry
     """`gone` are the group's namespaces, PVCs and CRDs that were read to be gone."""
     # A namespace or a CRD comes before its PVCs.
     named = sorted(gone, key=lambda entry: (bool(entry.place.namespace), -_measure_lifetime(entry)))
+    causes = _find_causes(group, named)
+    first = (causes or named)[0]
     return Accident(
-        who=named[0].author or group[0].author or group[0].username,
-        objects=[
-            f"{ANNOUNCED_KINDS[entry.place.qualified_resource]} {entry.place.namespaced_name}"
-            for entry in named
-        ],
-        at=named[0].at,
+        who=first.author or group[0].author or group[0].username,
+        objects=list(map(_format_object, named)),
+        causes=list(map(_format_object, causes)),
+        at=first.at,
         until=min(entry.until for entry in group),
         lifetime=max(map(_measure_lifetime, named)),
         undo_arguments=_format_undo_arguments(group),
     )
+
+
+def _find_causes(
+    group: Sequence[HistoryEntry], named: Sequence[HistoryEntry]
+) -> list[HistoryEntry]:
+    """The deletions that led to the `named` ones, if Kubernetes deleted any of these as a dependent.
+
+    Whoever may edit an object can give it any owner, so the owner's deleter may not know of it.
+    """
+    roots: dict[str, HistoryEntry] = {}
+    for entry in group:  # A cause comes before its effects.
+        earlier = [roots[uid] for uid in (*entry.owners, entry.namespace_uid) if uid in roots]
+        roots[entry.uid] = earlier[0] if earlier else entry
+    has_dependent = any(
+        not entry.author and roots[entry.uid].uid not in (entry.uid, entry.namespace_uid)
+        for entry in named
+    )
+    if not has_dependent:
+        return []
+    return list(dict.fromkeys(roots[entry.uid] for entry in named))
+
+
+def _format_object(entry: HistoryEntry) -> str:
+    kind = ANNOUNCED_KINDS.get(entry.place.qualified_resource, entry.place.resource)
+    return f"{kind} {entry.place.namespaced_name}"
 
 
 def _measure_lifetime(entry: HistoryEntry) -> timedelta:
