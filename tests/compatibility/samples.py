@@ -10,13 +10,14 @@ import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from countersign.features.undo.history.entry import parse_history_entry
 from tests.compatibility._stored import STORED
 from tests.compatibility.released import LATEST, unpack
 from tests.controlplane import people, waiting
 from tests.controlplane.api import OURS, Json, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import manifest, pod
+from tests.controlplane.objects import DEFAULT, build_crd, manifest, pod
 from tests.e2e import _life, _versions
 from tests.e2e._recording import wait_until_recording
 
@@ -24,6 +25,8 @@ PREFIX = "shop"
 PRUNED = f"{PREFIX}-pruned"
 BOUND = f"{PREFIX}-bound"
 FULL = f"{PREFIX}-full"
+TENANT = f"{PREFIX}-tenant"
+GROUP = f"{PREFIX}.example.com"
 HISTORY_MIB = 8
 
 
@@ -113,6 +116,80 @@ def store_evictions(plugin: _versions.Plugin) -> None:
     cluster.api.request("DELETE", entries, params={"labelSelector": f"{OURS}/namespace={FULL}"})
 
 
+def store_cluster_copies(cluster: Cluster) -> None:
+    """Alice deletes what an operator has outside its namespace, and two CRDs with their objects.
+
+    Countersign may list the Ledgers, but not the Vaults.
+    """
+    api = cluster.api
+    cluster.namespace(name=TENANT)
+    api.patch(DEFAULT, {"spec": {"recordDeletions": "Always"}})
+    wait_until_recording(cluster, TENANT)
+    rule = {"apiGroups": [GROUP], "resources": ["ledgers"], "verbs": ["list"]}
+    labels = {f"{OURS}/aggregate-to-webhook": "true"}
+    api.create(path("clusterroles"), manifest("ClusterRole", "lister", labels=labels, rules=[rule]))
+    aggregate = path("clusterroles", "countersign-webhook-listed")
+    waiting.until(lambda: rule in api.get(aggregate)["rules"], "the role was to be aggregated")
+
+    urls = _create_objects_of_an_operator(cluster, rule)
+    urls += [_create_crd_with_objects(cluster, kind) for kind in ("Ledger", "Vault")]
+    for url in urls:
+        cluster.delete("alice", url).passed()
+        api.wait_gone(url)
+
+    def are_copied() -> bool:
+        entries = filter(
+            None, map(parse_history_entry, _list(cluster, "ConfigMap", _versions.HISTORY))
+        )
+        places = {entry.place for entry in entries if entry.is_cluster_copy}
+        outside = [place for place in places if PREFIX in place.name]
+        ledgers = [place for place in places if place.namespace == TENANT]
+        return (len(outside), len(ledgers)) == (len(urls), 2)
+
+    waiting.until(are_copied, "the deletions were to be recorded")
+
+
+def _create_objects_of_an_operator(cluster: Cluster, rule: Json) -> list[str]:
+    """Returns their URLs."""
+    name = f"{PREFIX}-operator"
+    operator = {"namespace": TENANT, "name": "operator"}
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name}
+    subject = {"kind": "ServiceAccount", **operator}
+    webhook = {
+        "name": GROUP,
+        "clientConfig": {"service": operator},
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    election = manifest("Role", name, labels={"app.kubernetes.io/managed-by": "Helm"})
+    election["metadata"]["namespace"] = "kube-system"
+    election["metadata"]["annotations"] = {
+        "meta.helm.sh/release-name": name,
+        "meta.helm.sh/release-namespace": TENANT,
+    }
+    urls = []
+    for body in (
+        manifest("ValidatingWebhookConfiguration", name, webhooks=[webhook]),
+        manifest("ClusterRole", name, rules=[rule]),
+        manifest("ClusterRoleBinding", name, roleRef=role, subjects=[subject]),
+        election,
+    ):
+        url = path(f"{body['kind'].lower()}s", namespace=body["metadata"].get("namespace", ""))
+        cluster.api.create(url, body)
+        urls.append(f"{url}/{name}")
+    return urls
+
+
+def _create_crd_with_objects(cluster: Cluster, kind: str) -> str:
+    """Returns the CRD's URL."""
+    crd = cluster.api.create(path("customresourcedefinitions"), build_crd(kind, GROUP))
+    objects = f"/apis/{GROUP}/v1/namespaces/{TENANT}/{kind.lower()}s"
+    waiting.until(lambda: cluster.api.exists(objects), f"{objects} was to be served")
+    for name in ("sales", "wages"):
+        cluster.api.create(objects, manifest(kind, name, {"of": name}, api=f"{GROUP}/v1"))
+    return path("customresourcedefinitions", crd["metadata"]["name"])
+
+
 def list_history(cluster: Cluster) -> list[Json]:
     """Returns what `undo` reads: records, volumes, history entries and the changed objects."""
     found = [
@@ -151,6 +228,7 @@ def record_samples(scratch: Path) -> None:
         store_work_of_a_shared_agent(cluster)
         store_request_for_pod_security(cluster)
         store_evictions(plugin)
+        store_cluster_copies(cluster)
         _write(target / "history.json", list_history(cluster))
         _write(target / "objects.json", _versions.list_custom_resources(cluster))
         (target / "decisions.log").write_text(_versions.read_whole_log(cluster))

@@ -14,7 +14,12 @@ from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.presence import Absent, Present
 from countersign.features.undo.cli.read.records import list_deletion_records
 from countersign.features.undo.cli.select.deletions import load_changes_of_record
-from countersign.features.undo.history.entry import LABEL_FINISHED, parse_history_entry
+from countersign.features.undo.history.entry import (
+    LABEL_FINISHED,
+    OBJECTS_UNREADABLE,
+    UNKNOWN_USER,
+    parse_history_entry,
+)
 from countersign.features.undo.history.manifests import build_restore_manifest
 from tests.compatibility._stored import SAMPLED, STORED
 from tests.compatibility.results import ROOT, run_script
@@ -156,3 +161,40 @@ def test_entries_that_a_release_marked_as_approved_are_read_as_approved():
     entries = filter(None, map(parse_history_entry, documents))
     approved = {entry.place.name for entry in entries if entry.is_approved}
     assert approved == {"shop-deleted", "shop-unwanted"}
+
+
+@pytest.fixture
+def cluster_copies(monkeypatch):
+    """The entry and the manifest to restore for each such copy of 47bd14f5, by kind and name."""
+    reader = HistoryReader(load_stored_cluster("47bd14f5", monkeypatch))
+    history = reader.read(EVERYTHING)
+    entries = [entry for entry in history.list_stored_entries(EVERYTHING) if entry.is_cluster_copy]
+    copies = {}
+    for change in reader.load_bodies(history, entries):
+        manifest = build_restore_manifest(change.entry.place, change.body["object"])
+        copies[manifest["kind"], change.entry.place.name] = (change.entry, manifest)
+    return copies
+
+
+def test_copies_that_a_release_made_outside_namespaces_open_whole(cluster_copies):
+    entry, role = cluster_copies["ClusterRole", "shop-operator"]
+    assert (entry.username, role["rules"][0]["resources"]) == ("alice@example.com", ["ledgers"])
+    _, binding = cluster_copies["ClusterRoleBinding", "shop-operator"]
+    assert binding["subjects"][0]["namespace"] == "shop-tenant"
+    entry, configuration = cluster_copies["ValidatingWebhookConfiguration", "shop-operator"]
+    assert entry.username == UNKNOWN_USER
+    assert configuration["webhooks"][0]["name"] == "shop.example.com"
+    entry, role = cluster_copies["Role", "shop-operator"]
+    assert entry.place.namespace == "kube-system"
+    assert role["metadata"]["annotations"]["meta.helm.sh/release-namespace"] == "shop-tenant"
+
+
+def test_crd_of_a_release_opens_with_its_objects_or_says_that_it_lacks_them(cluster_copies):
+    ledgers, crd = cluster_copies["CustomResourceDefinition", "ledgers.shop.example.com"]
+    assert crd["spec"]["names"]["kind"] == "Ledger"
+    assert (ledgers.object_count, ledgers.objects_lost) == (2, "")
+    for name in ("sales", "wages"):
+        entry, ledger = cluster_copies["Ledger", name]
+        assert (entry.owners, ledger["spec"]) == ((ledgers.uid,), {"of": name})
+    vaults, _ = cluster_copies["CustomResourceDefinition", "vaults.shop.example.com"]
+    assert vaults.objects_lost == OBJECTS_UNREADABLE
