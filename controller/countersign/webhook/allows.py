@@ -82,19 +82,38 @@ async def _record_deletion_or_deny(
     request = admission.request
     history = admission.dependencies.history
     approved = verdict.change_request
-    context = build_denial_context(request, facts)
     try:
         may_begin = not unretained
         if may_begin and history is not None:
             may_begin = await history.record_approved_deletion(request, approved)
     except StoreUnwritableError as error:
+        context = build_denial_context(request, facts)
         answer = denial.deny_because_history_is_unwritable(context, approved, str(error))
-    else:
-        if may_begin:
-            return None
-        answer = denial.deny_until_volumes_are_retained(context, approved, unretained)
-    denied = DenyVerdict(Reason.NOT_KEPT, verdict.environments, approved, verdict.state)
-    return annotate_answer(request, facts.snapshot, denied, answer)
+        return _annotate_as_not_retained(admission, facts, verdict, answer)
+    if may_begin:
+        return None
+    return deny_until_retained(admission, facts, verdict, unretained)
+
+
+def deny_until_retained(
+    admission: Admission,
+    facts: DecisionFacts,
+    verdict: AllowVerdict,
+    unretained: Sequence[str] = (),
+) -> AdmissionAnswer:
+    """Tell the requester to retry an allowed deletion, which the operator has to prepare first."""
+    context = build_denial_context(admission.request, facts)
+    answer = denial.deny_until_volumes_are_retained(context, verdict.change_request, unretained)
+    return _annotate_as_not_retained(admission, facts, verdict, answer)
+
+
+def _annotate_as_not_retained(
+    admission: Admission, facts: DecisionFacts, verdict: AllowVerdict, answer: AdmissionAnswer
+) -> AdmissionAnswer:
+    denied = DenyVerdict(
+        Reason.NOT_KEPT, verdict.environments, verdict.change_request, verdict.state
+    )
+    return annotate_answer(admission.request, facts.snapshot, denied, answer)
 
 
 def _serialize_losses(losses: Losses | None) -> dict[str, int]:

@@ -58,7 +58,7 @@ from countersign.webhook.agent_rules import (
     add_rule_name_to_logs,
     deny_by_unconditional_rule,
 )
-from countersign.webhook.allows import answer_allow, wait_for_history
+from countersign.webhook.allows import answer_allow, deny_until_retained, wait_for_history
 from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.approvals import RecentApprovals, validate_approval
 from countersign.webhook.change_requests import ChangeRequestOpener
@@ -163,7 +163,10 @@ class AdmissionPipeline:
         # Step 3: recheck an allow, or a denial that a new Approval may have lifted
         verdict = evaluation.verdict
         if isinstance(verdict, AllowVerdict) or self._has_recent_approval(verdict):
-            evaluation = await self._recheck_live(admission, evaluation)
+            rechecked = await self._recheck_live(admission, evaluation)
+            if isinstance(rechecked, AdmissionAnswer):
+                return rechecked
+            evaluation = rechecked
 
         # Step 4: build the answer
         answer = await self._build_answer(admission, evaluation)
@@ -249,14 +252,27 @@ class AdmissionPipeline:
         live_read = await admission.read_live(query)
         return evaluate(live_read.snapshot)
 
-    async def _recheck_live(self, admission: Admission, evaluation: Evaluation) -> Evaluation:
-        """Step 3."""
+    async def _recheck_live(
+        self, admission: Admission, evaluation: Evaluation
+    ) -> Evaluation | AdmissionAnswer:
+        """Step 3. Returns the evaluation for step 4, or a denial that asks for a retry."""
         evaluation = await self._decide_again(admission, evaluation)
+        verdict = evaluation.verdict
+        if not isinstance(verdict, AllowVerdict):
+            return evaluation
         had_to_wait = await wait_for_history(admission, evaluation)
-        if had_to_wait:
+        if not had_to_wait:
+            return evaluation
+        try:
             # A reviewer may have rejected the change request while we waited.
-            evaluation = await self._decide_again(admission, evaluation)
-        return evaluation
+            return await self._decide_again(admission, evaluation)
+        except CannotDecideError as error:
+            # The wait may have left this read only a second, so answer with what was true before
+            # it. If the error has another cause, the first read of the retry reports it.
+            _log.warning(
+                "review %s, after waiting for the operator: %s", admission.request.uid, error
+            )
+            return deny_until_retained(admission, evaluation.facts, verdict)
 
     async def _decide_again(
         self, admission: Admission, evaluation: Evaluation, also_read: ChangeRequest | None = None

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from countersign.decision.response import Reason
 from tests.features.undo.history._recorded import HistoryHarness
 from tests.features.undo.volumes._retaining import reconcile_with_retention
 from tests.support.objects import KIRO, build_user_info
@@ -36,3 +37,22 @@ def test_deletion_waits_until_the_operator_has_written_its_record(harness, appro
 def test_deletion_without_the_operator_is_recorded_as_approved(harness, approved):
     assert asyncio.run(harness.recorder.record_approved_deletion(*approved))
     assert [change.entry.is_approved for change in harness.changes()] == [True]
+
+
+@pytest.mark.parametrize(
+    ("read_seconds", "reason"),
+    [(0.5, Reason.APPROVED), (1.5, Reason.NOT_KEPT), (6, Reason.UNABLE)],
+    ids=["both reads succeed", "the second is too slow", "the first is too slow"],
+)
+def test_slow_read_after_the_wait_asks_for_a_retry(
+    harness, approved, read_seconds, reason, monkeypatch
+):
+    async def wait_to_the_end(_request, _approved_request, max_seconds):
+        harness.replica.clock.waited += max_seconds
+        return True
+
+    monkeypatch.setattr(harness.recorder, "wait_until_deletion_can_be_recorded", wait_to_the_end)
+    harness.replica.live.seconds = read_seconds
+    answer = harness.replica.ask(approved[0])
+    assert answer.reason is reason
+    assert bool(harness.changes()) is answer.allowed
