@@ -127,7 +127,7 @@ def split_identities_into_cel_shards(
 
     A new identity therefore changes only the last shard. It changes no shard at all if its
     ServiceAccount is in a namespace of `agents_only` and has the identity's name. An identity that
-    does not fit completely is left out completely.
+    does not fit completely is left out completely, and takes no space.
     """
     # The first shard matches the namespaces of `agents_only`, so it exists even without identities.
     builders = [_ShardBuilder()] if agents_only else []
@@ -138,6 +138,7 @@ def split_identities_into_cel_shards(
     for identity in sorted(identities, key=_get_creation_sort_key):
         name = identity.meta.name
         entries = _list_shard_entries(identity, requester, implied_usernames)
+        lengths_before = [builder.length for builder in builders]
         fits = True
         for username, condition in entries:
             if not _add_username_or_condition_to_shard(builders, name, username, condition):
@@ -145,14 +146,15 @@ def split_identities_into_cel_shards(
         if not fits:
             left_out.append(name)
             usernames = [username for username, _ in entries]
-            for builder in builders:
+            del builders[len(lengths_before) :]
+            for builder, length in zip(builders, lengths_before, strict=True):
                 builder.remove_identity(name, usernames)
+                builder.length = length
 
     shards = []
     for index, builder in enumerate(builders):
         namespaces = tuple(sorted(agents_only)) if index == 0 else ()
-        if builder.named or builder.conditions or namespaces:
-            shards.append(AgentShard(builder.named, builder.conditions, requester, namespaces))
+        shards.append(AgentShard(builder.named, builder.conditions, requester, namespaces))
     return ShardAssignment(tuple(shards), tuple(left_out))
 
 
