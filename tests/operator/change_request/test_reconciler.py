@@ -165,6 +165,20 @@ def test_failure_of_one_request_does_not_block_the_others(story, operator):
     assert (story.world.get("changerequests", second) or {})["status"]["outcome"] == "Pending"
 
 
+def test_failure_is_raised_although_it_used_up_the_time_of_the_pass(story, operator, monkeypatch):
+    story.add_namespace("shop")
+    for name in ("payments", "shop"):
+        story.delete(name)
+
+    async def time_out(*_arguments, **_options):
+        operator.clock.waited += 10
+        raise ApiError(504, "timed out")
+
+    monkeypatch.setattr(operator.api, "patch", time_out)
+    with pytest.raises(ApiError, match="timed out"):
+        operator.reconcile_once(operator.lifecycle)
+
+
 # ── approved requests ─────────────────────────────────────────────────────────────────────────────
 
 

@@ -212,8 +212,7 @@ class ChangeRequestReconciler:
         """Reconcile the change requests whose state may have changed, for at most one second.
 
         Return when to run again: at once if the second has run out, and None if no request is
-        waiting. A failing request does not stop the others. The last error is raised at the end,
-        unless the second has run out.
+        waiting. A failing request does not stop the others. The last error is raised at the end.
         """
         now = self._clock.now()
         self._update_observed_digests(snapshot, now)
@@ -224,11 +223,13 @@ class ChangeRequestReconciler:
         await self._requeue_if_history_health_changed(snapshot)
 
         last_error: CountersignError | None = None
+        is_out_of_time = False
         began = self._clock.monotonic()
         for request, inputs in await self._list_requests_due_for_reconcile(snapshot, now):
             name = request.meta.name
             if self._clock.monotonic() - began > _TIME_BUDGET:
-                return now
+                is_out_of_time = True
+                break
             try:
                 next_check = await self._reconcile_request(request, snapshot, now)
             except CountersignError as error:
@@ -242,6 +243,8 @@ class ChangeRequestReconciler:
         }
         if last_error is not None:
             raise last_error
+        if is_out_of_time:
+            return now
         return min((requeue.until for requeue in self._requeues.values()), default=None)
 
     def _update_observed_digests(self, snapshot: Snapshot, now: datetime) -> None:
