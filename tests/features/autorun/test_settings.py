@@ -1,6 +1,7 @@
 """Editing hand-written settings files: one value changes, and everything else is preserved."""
 
 import json
+import tracemalloc
 from pathlib import Path
 
 import pytest
@@ -88,3 +89,18 @@ def test_removing_our_setting_keeps_json_valid_wherever_the_coding_tool_has_move
 def test_uneditable_settings_file_raises_an_error_that_names_it(name, text, why):
     with pytest.raises(CountersignError, match=f"{name}: .*{why}.*Correct the file"):
         ToolSettings(Path(name), text).with_values({KEYS[name]: None})
+
+
+@pytest.mark.parametrize("part", ["aa", '\\"'], ids=["plain", "escaped"])
+@pytest.mark.parametrize(
+    ("name", "template"),
+    [("s.json", '{"a": "%s"}'), ("s.json", '{"%s": 1}'), (".env", 'A="%s"\n'), (".env", 'A="%s\n')],
+)
+def test_long_string_needs_little_memory(name, template, part):
+    settings = ToolSettings(Path(name), template % (part * 100_000))
+    tracemalloc.start()
+    changed = settings.with_values({KEYS[name]: "1"})
+    _, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert changed.get(KEYS[name]) == "1"
+    assert peak < 20 * len(settings.text)

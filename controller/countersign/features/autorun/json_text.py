@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
-_STRING: Final = r'"(?:[^"\\]|\\.)*"'
+_STRING: Final = r'"(?>[^"\\]++|\\.)*+"'  # A plain `*` needs memory for each character.
 # The next two patterns also match whole strings, so that a search skips over them. Otherwise the
 # `//` in "https://example.com" would begin a comment. Only a real comment or comma sets group 1.
 _COMMENT: Final = re.compile(rf"{_STRING}|(//[^\r\n]*|/\*.*?\*/)", re.DOTALL)

@@ -20,7 +20,7 @@ _BOM: Final = "\ufeff"
 # Captures NAME and the value, with its quotes if any, from `export NAME="value"  # comment`.
 # `export` and the comment are optional.
 _VARIABLE: Final = re.compile(
-    r"""^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*('[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?:[^#\n]*[^#\s])?).*\n?""",
+    r"""^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*('[^']*'|"(?>[^"\\]++|\\.)*+"|`[^`]*`|(?:[^#\n]*[^#\s])?).*\n?""",
     re.MULTILINE,
 )
 
