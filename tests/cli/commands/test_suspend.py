@@ -147,6 +147,24 @@ def test_suspend_tells_the_user_to_upgrade_an_older_installation(cluster):
     assert "cannot suspend agents. Upgrade it" in cluster.shown
 
 
+@pytest.mark.parametrize("before", ["--type=merge", "--dry-run=server"], ids=["write", "proof"])
+def test_suspend_says_that_the_agent_was_deleted_meanwhile(cluster, before, monkeypatch):
+    run_text = cluster.run_text
+
+    def delete_and_run(*arguments):
+        if before in arguments:
+            cluster.lists["agentidentities"] = []
+            cluster.patch_error = 'Error from server (NotFound): agentidentities "kiro" not found'
+        run_text(*arguments)
+
+    monkeypatch.setattr(cluster, "run_text", delete_and_run)
+    cluster.grant("own", "delete", "pods")
+    assert cluster.run(suspend_agents, "kiro") == 1
+    assert cluster.shown.count("NOT IN FORCE") == 1
+    assert "kiro can still write. Somebody has just deleted the AgentIdentity" in cluster.shown
+    assert "kubectl delete clusterrolebinding own" in cluster.shown
+
+
 def test_suspend_without_permission_names_the_required_role(cluster):
     cluster.patch_error = FORBIDDEN
     with pytest.raises(CountersignError, match="countersign-suspend"):

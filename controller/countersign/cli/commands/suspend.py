@@ -6,8 +6,9 @@ admission policy, and a dry run proves that the API server has loaded that polic
 
 import secrets
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
 from json import dumps
@@ -58,6 +59,9 @@ _MAX_KUBECTL_PROCESSES: Final = 8
 _MAX_NAMES_LISTED: Final = 10
 _NO_PERMISSION: Final = "You do not have permission to suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-suspend."
 _OLD_VERSION_ERROR: Final = "This cluster's version of Countersign cannot suspend agents. Upgrade it. To stop the agent now, delete its role bindings."
+_DELETED: Final = (
+    "Somebody has just deleted the AgentIdentity, and only a registered agent can be suspended."
+)
 _NO_OPERATOR: Final = "No operator is running, so the suspension takes effect only when the operator starts. Until then the agent can still write. Find out why Countersign's operator is down with: kubectl countersign doctor"
 
 
@@ -112,10 +116,7 @@ def suspend_agents(
         _print_suspended_agents(terminal, {name: stored[name] for name in outcome.proven}, new)
         unproven = [name for name in agents if name not in outcome.proven]
         if unproven:
-            are_all_stored = all(name in stored for name in unproven)
-            fault = outcome.fault if are_all_stored else _OLD_VERSION_ERROR
-            listed = format_truncated_list(unproven, _MAX_NAMES_LISTED)
-            terminal.print_line(style_red(f"NOT IN FORCE: {listed} can still write. "), fault)
+            _print_unproven_agents(cluster, terminal, unproven, stored, outcome.fault)
         permissions = reading.result()
     permissions.print_bindings_to_remove(terminal, unproven)
     has_no_bypass = permissions.print_ways_to_bypass_suspension(terminal, outcome.proven)
@@ -180,8 +181,8 @@ def _write_suspensions(
 ) -> dict[str, Suspension]:
     """Suspends the agents that are not suspended yet. Returns each agent's stored suspension.
 
-    An agent is omitted if the cluster runs a release without suspensions, whose admission policy
-    lets only the operator write an AgentIdentity's status. Raises CountersignError.
+    An agent is omitted if it was deleted, or if the cluster runs a release without suspensions,
+    which lets only the operator write an AgentIdentity's status. Raises CountersignError.
     """
     active = [name for name, each in agents.items() if not is_suspended(each)]
     written = {
@@ -320,6 +321,31 @@ def _print_suspended_agents(
         "The API server denies writes, exec, attach and port-forward (verified by a dry run). Reading still works.\n"
         f"Sessions that are already open continue, and so do running pods and Jobs: {MANUAL}operations/suspend-an-agent.md#limits"
     )
+
+
+def _print_unproven_agents(
+    cluster: KubectlClient,
+    terminal: Terminal,
+    names: Sequence[str],
+    stored: Collection[str],
+    fault: str,
+) -> None:
+    """Prints one line for each cause. `fault` says why the `stored` suspensions are not proven."""
+    registered: Collection[str] = names
+    with suppress(KubectlError):  # The user must learn in any case that the agents can write.
+        registered = list_identities(cluster)
+    by_cause: dict[str, list[str]] = {}
+    for name in names:
+        if name not in registered:
+            cause = _DELETED
+        elif name not in stored:
+            cause = _OLD_VERSION_ERROR
+        else:
+            cause = fault
+        by_cause.setdefault(cause, []).append(name)
+    for cause, affected in by_cause.items():
+        listed = format_truncated_list(affected, _MAX_NAMES_LISTED)
+        terminal.print_line(style_red(f"NOT IN FORCE: {listed} can still write. "), cause)
 
 
 def _print_next_steps(terminal: Terminal, names: Sequence[str]) -> None:
