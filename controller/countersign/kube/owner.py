@@ -6,11 +6,23 @@ Uninstalling deletes that ClusterRole, and the garbage collector then deletes th
 from typing import Final
 
 from countersign.kube.api import Api, NotFoundError
-from countersign.kube.document import Json, JsonObject, get_uid
+from countersign.kube.document import Json, JsonObject, get_list, get_string, get_uid
 
 # The chart's ClusterRole. Deleting it garbage-collects all our admission policies and webhook
 # configurations.
 OWNER_CLUSTER_ROLE: Final = "countersign-operator"
+
+
+def get_operator_namespace(binding: JsonObject | None) -> str:
+    """The namespace of the operator's ServiceAccount in one of the chart's ClusterRoleBindings.
+
+    An administrator may have added other subjects. Without that account, it is the default one.
+    """
+    for subject in get_list(binding, "subjects"):
+        namespace = get_string(subject, "namespace")
+        if namespace and get_string(subject, "name") == "countersign-operator":
+            return namespace
+    return "countersign"
 
 
 def build_owner_reference(uid: str) -> Json:

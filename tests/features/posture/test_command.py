@@ -7,7 +7,7 @@ import json
 import pytest
 import yaml
 
-from countersign.features.posture.command import posture_command
+from countersign.features.posture.command import assess_agents_for_rbac_bypasses, posture_command
 from tests.support.fake_kubectl import FakeTty, install_kubectl_script
 
 RBAC = "rbac.authorization.k8s.io/v1"
@@ -188,3 +188,31 @@ def test_yaml_output_contains_the_same_data_as_json(tmp_path, capsys):
     assert posture_command([write_rbac_file(tmp_path), "-o", "yaml"]) == 1
     as_yaml = capsys.readouterr().out
     assert (as_yaml.splitlines()[0], yaml.safe_load(as_yaml)) == ("held: false", as_json)
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"kind": "User", "name": "alice"},
+        {"kind": "User", "name": "oidc:team:alice"},
+        {"kind": "User", "name": "countersign-operator"},
+        {"kind": "ServiceAccount", "namespace": "shop", "name": "debug"},
+    ],
+)
+def test_other_subject_of_the_operators_binding_does_not_change_the_report(other):
+    *others, operator = LISTED
+    mints = build_binding("mints", "minting", CODEX) | {"kind": "RoleBinding"}
+    mints["metadata"]["namespace"] = "guards"
+    environment = {
+        "kind": "ProtectedEnvironment",
+        "metadata": {"name": "default"},
+        "spec": {"mode": "Audit"},
+    }
+    others += [
+        build_cluster_role("minting", "create", "", "serviceaccounts/token"),
+        mints,
+        environment,
+    ]
+    shared = operator | {"subjects": [other, *operator["subjects"]]}
+    expected = assess_agents_for_rbac_bypasses({"items": [*others, operator]})
+    assert assess_agents_for_rbac_bypasses({"items": [*others, shared]}) == expected

@@ -17,7 +17,7 @@ from countersign.api.views import read_agent
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.terminal import Terminal, style_red, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
-from countersign.kube.owner import OWNER_CLUSTER_ROLE
+from countersign.kube.owner import OWNER_CLUSTER_ROLE, get_operator_namespace
 from countersign.presentation.printable import sanitize_line
 from countersign.rbac.access_review import (
     PATH,
@@ -62,9 +62,7 @@ def find_operator_namespace(cluster: KubectlClient) -> str:
     binding = _get_or_none(
         cluster, f"{build_rbac_path('clusterrolebindings')}/{OWNER_CLUSTER_ROLE}"
     )
-    return next(
-        (get_string(each, "namespace") for each in get_list(binding, "subjects")), "countersign"
-    )
+    return get_operator_namespace(binding)
 
 
 def read_operator_heartbeat(cluster: KubectlClient, namespace: str) -> str | None:

@@ -21,6 +21,7 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string, parse_json
 from countersign.kube.errors import CountersignError
+from countersign.kube.owner import get_operator_namespace
 from countersign.kube.words import format_truncated_list
 from countersign.policies.hardened.destructive_updates import NAME as HARDENED
 from countersign.policies.hardened.policy_jail import NAME as JAIL
@@ -31,7 +32,7 @@ from countersign.rbac.assess import (
     PostureContext,
     find_bypasses_open_to_agent,
 )
-from countersign.rbac.evaluate import Binding, Rbac
+from countersign.rbac.evaluate import Rbac
 from countersign.rbac.objects import parse_binding, parse_role
 
 _KINDS: Final = (
@@ -132,7 +133,7 @@ def assess_agents_for_rbac_bypasses(
         map(parse_agent_identity, by_kind[_AGENT_KIND]), key=lambda identity: identity.meta.name
     )
     bindings = list(map(parse_binding, by_kind["ClusterRoleBinding"] + by_kind["RoleBinding"]))
-    context = _infer_posture_context(by_kind, identities, bindings)
+    context = _infer_posture_context(by_kind, identities)
     roles = dict(map(parse_role, by_kind["ClusterRole"] + by_kind["Role"]))
     rbac = Rbac(roles, bindings)
     return {
@@ -144,14 +145,9 @@ def assess_agents_for_rbac_bypasses(
 def _infer_posture_context(
     by_kind: Mapping[str, Sequence[JsonObject]],
     identities: Sequence[AgentIdentity],
-    bindings: Sequence[Binding],
 ) -> PostureContext:
     """Infers from the exported objects how Countersign is installed and configured."""
-    # The operator is bound as `system:serviceaccount:NAMESPACE:NAME`.
-    operator_namespaces = []
-    for binding in bindings:
-        if binding.name == _OPERATOR_BINDING and not binding.namespace:
-            operator_namespaces += [user.split(":")[2] for user in binding.users]
+    bindings = {get_name(binding): binding for binding in by_kind["ClusterRoleBinding"]}
     is_hardened = HARDENED in map(get_name, by_kind.get("ValidatingAdmissionPolicyBinding", ()))
     environments = map(read_environment, by_kind.get("ProtectedEnvironment", ()))
     is_enforced = any(not environment.is_audit for environment in environments)
@@ -163,7 +159,7 @@ def _infer_posture_context(
             if can_flow_schema_throttle_agent(identity)
         ]
     return PostureContext(
-        our_namespace=operator_namespaces[0] if operator_namespaces else "countersign",
+        our_namespace=get_operator_namespace(bindings.get(_OPERATOR_BINDING)),
         profile=Profile.HARDENED if is_hardened else Profile.STANDARD,
         enforced=is_enforced,
         jailed=frozenset(throttled),
