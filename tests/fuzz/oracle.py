@@ -66,6 +66,14 @@ def _is_created_by(user: UserInfo, document: Json) -> bool:
     )
 
 
+def _enforce(environments: list[Json]) -> list[Json]:
+    """Returns the environments for a change that needs approval even in Audit mode."""
+    return [
+        environment | {"spec": environment["spec"] | {"mode": "Enforce"}}
+        for environment in environments
+    ]
+
+
 @dataclass
 class Oracle:
     world: InMemoryCluster
@@ -246,9 +254,10 @@ class Oracle:
                 "lockdownLifted"
             ) not in (
                 None,
+                "",
                 old["spec"].get("lockdownLifted"),
             ):
-                return [old], [], False
+                return _enforce(environments), [], False
             case "protectedenvironments", (Operation.CREATE | Operation.UPDATE) if (
                 request.name == "default" and widens_exemptions(old, new)
             ):
@@ -303,7 +312,7 @@ class Oracle:
             or set(get_approval_rules(each)["teams"]) & set(new.get("teams", []))
         ]
         if confirms:  # The key remains valid after Audit mode ends.
-            heard = [{**each, "spec": {**each["spec"], "mode": "Enforce"}} for each in heard]
+            heard = _enforce(heard)
         return heard, [], False
 
     def registration_is_closed(self, now: datetime) -> bool:
