@@ -94,7 +94,13 @@ async def test_removed_record_is_a_fault(world, webhook, rehash, fault):
 
 
 @pytest.mark.parametrize(
-    ("old", "new"), [("Refuse", "Allow"), ('"hash":', '"hush":'), ('"seq":', '"sec":')]
+    ("old", "new"),
+    [
+        ("Refuse", "Allow"),
+        ('"hash":', '"hush":'),
+        ('"seq":', '"sec":'),
+        pytest.param('"Refuse"', '{"a":' * 700 + "1" + "}" * 700, id="nested"),
+    ],
 )
 async def test_changed_record_is_a_fault_although_the_segment_has_a_new_hash(
     world, webhook, old, new

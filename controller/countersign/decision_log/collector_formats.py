@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
-from countersign.kube.document import ExactNumber, Json, reject_nan_and_infinity
+from countersign.kube.document import ExactNumber, Json, cut_deep_values, reject_nan_and_infinity
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time_microseconds
 
@@ -315,6 +315,16 @@ _DUPLICATE_MARKING_DECODER: Final = json.JSONDecoder(
 
 
 def _parse_json(text: str) -> Any:
+    """Raises ValueError.
+
+    Only a changed record is nested deeply. Without its deepest parts, it can be shown and reported.
+    """
+    value = _decode_json(text)  # This comes first, since cutting is slow on an unclosed string.
+    shallow = cut_deep_values(text)
+    return value if shallow == text else _decode_json(shallow)
+
+
+def _decode_json(text: str) -> Any:
     """Raises ValueError."""
     try:
         try:

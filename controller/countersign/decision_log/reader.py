@@ -80,11 +80,7 @@ def skip_repeated_records(records: Iterable[JsonObject]) -> Iterator[JsonObject]
     # set, each would take about 100.
     seen: defaultdict[bytes, bytearray] = defaultdict(bytearray)
     for record in records:
-        try:
-            digest = bytes.fromhex(compute_record_digest(record))
-        except RecursionError:  # Somebody has changed this record, so it must not be hidden.
-            yield record
-            continue
+        digest = bytes.fromhex(compute_record_digest(record))
         bucket = seen[digest[:2]]
         fingerprint = digest[-16:]
         if fingerprint not in bucket:

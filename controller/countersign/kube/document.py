@@ -56,11 +56,13 @@ def parse_api_json(raw: bytes | bytearray | str) -> Any:
     except ValueError as error:
         if not isinstance(error.__cause__, RecursionError):
             raise
-    return parse_json(_cut_deep_values(raw if isinstance(raw, str) else raw.decode()))
+    return parse_json(cut_deep_values(raw if isinstance(raw, str) else raw.decode()))
 
 
-def _cut_deep_values(text: str) -> str:
+def cut_deep_values(text: str) -> str:
     """The JSON text with `null` for each object or list at the depth `_MAX_API_DEPTH`."""
+    if text.count("{") + text.count("[") < _MAX_API_DEPTH:
+        return text
     parts = []
     start = 0
     depth = 0

@@ -399,3 +399,15 @@ def test_truncated_gzip_log_is_reported(tmp_path, capsys):
     assert (
         "log.gz cannot be read to its end: Compressed file ended before" in capsys.readouterr().err
     )
+
+
+@pytest.mark.parametrize("depth", [700, 20_000])
+@pytest.mark.parametrize(("opening", "closing"), [('{"a":', "}"), ("[", "]"), ("[", "")])
+@pytest.mark.parametrize("seq", ['"seq":6', '"seq":6.0', '"sec":6'])
+def test_deeply_nested_record_is_a_fault(depth, opening, closing, seq, tmp_path):
+    *lines, last = build_log_lines()
+    nested = last.replace('"seq":6', f'{seq},"x":{opening * depth}1{closing * depth}')
+    file = tmp_path / "log"
+    file.write_text(join_lines([*lines, nested]))
+    assert log_command(["verify", str(file)]) == 1
+    assert log_command(["show", str(file), "-o", "json"]) == 0

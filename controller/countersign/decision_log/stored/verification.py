@@ -51,6 +51,7 @@ def _parse_intact_record(line: str) -> Json | None:
         return None
     if not isinstance(record, dict) or "hash" not in record or type(record.get("seq")) is not int:
         return None
-    if not has_valid_hash(record):
+    try:
+        return record if has_valid_hash(record) else None
+    except RecursionError:
         return None
-    return record
