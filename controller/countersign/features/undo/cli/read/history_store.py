@@ -6,7 +6,8 @@ from countersign.api.history import NAME, get_history_namespace
 from countersign.api.names import LABEL_HISTORY
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.read.live import get_object_or_empty
-from countersign.kube.document import get_list, get_string
+from countersign.kube.document import get_string
+from countersign.kube.owner import get_operator_namespace
 
 
 class HistoryStore(NamedTuple):
@@ -39,7 +40,7 @@ def find_history_store(cluster: KubectlClient) -> HistoryStore:
     if not binding:
         return HistoryStore()
     return HistoryStore(
-        get_string(get_list(binding, "subjects")[0], "namespace"),
+        get_operator_namespace(binding),
         is_installed=True,
         is_on=get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on",
     )

@@ -25,8 +25,9 @@ from countersign.features.undo.volumes.record import (
     RecordKind,
     parse_deletion_record,
 )
-from countersign.kube.document import JsonObject, get_list, get_name, get_string
+from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
+from countersign.kube.owner import get_operator_namespace
 
 __all__ = ["DeletionRecord", "RecordKind", "RecordedVolume"]
 
@@ -63,7 +64,7 @@ def _find_own_namespace(cluster: KubectlClient) -> str:
     )
     if not binding:
         raise CountersignError(NOT_INSTALLED)
-    return get_string(get_list(binding, "subjects")[0], "namespace")
+    return get_operator_namespace(binding)
 
 
 def read_volumes_of(
