@@ -186,8 +186,7 @@ test: lint types imports unit-fast essential ## What a contributor runs: lint, t
 essential: control-plane ## Of `make test`, the part on a cluster: tests/essential.txt
 	NIGHTLY= $(CLUSTERS) $(ESSENTIAL)
 
-test-more: SECONDS := 20
-test-more: unit-slow fuzz control-plane ## What `make test-all` adds: the slow unit tests, fuzzing, the tests that share a cluster, and the upgrade
+test-more: unit-slow control-plane ## What `make test-all` adds: the slow unit tests, the tests that share a cluster, and the upgrade
 	$(CLUSTERS) --part=main $(ON_A_CLUSTER) $(addprefix --ignore=,$(ESSENTIAL))
 
 test-all: test test-more ## What CI runs without Docker

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from tests.controlplane import binaries, up
 from tests.controlplane.cluster import running_cluster
@@ -34,6 +35,10 @@ settings.register_profile(
     max_examples=1000 if _RANDOM else 50,
 )
 settings.load_profile("countersign")
+if not _RANDOM:
+    # Hypothesis also draws the literals of every module that is imported so far, and has no setting
+    # for that. The examples would then depend on which tests this process has run before.
+    pytest.MonkeyPatch().setattr(providers, "_get_local_constants", providers.Constants)
 
 KIND = os.environ.get("CLUSTER") or "local"
 # Selects which tests marked `nightly` run: none, `all`, or one shard. 7/6 means shard 1 of 6, so an
