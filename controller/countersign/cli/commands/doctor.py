@@ -57,11 +57,10 @@ from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import (
     JsonObject,
-    get_list,
     get_name,
     get_namespace,
-    get_string,
 )
+from countersign.kube.owner import get_operator_namespace
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.rbac.bypasses import BYPASSES
@@ -288,10 +287,7 @@ def _find_own_namespace(operator_bindings: Sequence[JsonObject]) -> str:
     It comes from the operator's ClusterRoleBinding and not from its Lease, because an agent could
     create a Lease with the same name in any namespace.
     """
-    for binding in operator_bindings:
-        if subjects := get_list(binding, "subjects"):
-            return get_string(subjects[0], "namespace")
-    return "countersign"
+    return get_operator_namespace(next(iter(operator_bindings), None))
 
 
 def _drop_consequences(findings: Sequence[Finding], *, is_operator_down: bool) -> list[Finding]:
