@@ -53,6 +53,7 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         writer,
         rule,
         crd_objects=crd_objects,
+        creations=creations,
     )
     follow_ups = FollowUpDenier(api, dependencies, context.evaluator, creations)
     endpoint = HistoryEndpoint(dependencies, settings, recorder, rule, follow_ups)

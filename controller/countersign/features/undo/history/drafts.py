@@ -16,6 +16,7 @@ from countersign.features.undo.history.destruction import find_environments, loc
 from countersign.features.undo.history.entry import ALWAYS, HistoryEntry
 from countersign.features.undo.history.kinds import (
     is_ephemeral_object,
+    is_recorded_kind,
     must_store_history_in_secret,
 )
 from countersign.features.undo.history.storage import HELM_LABELS, generate_entry_name
@@ -43,12 +44,15 @@ def mark_as_always_recorded(draft: Draft) -> Draft:
     return draft._replace(entry=entry, labels={**draft.labels, LABEL_HISTORY: ALWAYS})
 
 
-def is_recordable(request: Request, excluded_namespaces: Container[str]) -> bool:
+def is_recordable(
+    request: Request, excluded_namespaces: Container[str], *, even_if_ephemeral: bool = False
+) -> bool:
     place = locate_object(request)
     subject = request.old_object or request.object or {}
     return not (
         place.effective_namespace in excluded_namespaces
-        or is_ephemeral_object(place, subject)
+        or not is_recorded_kind(place)
+        or (is_ephemeral_object(place, subject) and not even_if_ephemeral)
         or get_string(subject, "metadata", "deletionTimestamp")
     )
 

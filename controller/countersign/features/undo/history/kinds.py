@@ -97,12 +97,19 @@ def must_store_history_in_secret(place: ObjectLocation) -> bool:
     return place.qualified_resource == "secrets" or place.group not in _UNSEALED_GROUPS
 
 
+def is_recorded_kind(place: ObjectLocation) -> bool:
+    if place.group:
+        return place.group not in UNSEEN_GROUPS
+    return place.resource in RECORDED_CORE_RESOURCES
+
+
 def is_ephemeral_object(place: ObjectLocation, document: JsonObject) -> bool:
-    """Whether the cluster recreates the object by itself, or nobody would want it restored."""
+    """Whether the cluster recreates the object by itself, or nobody would want it restored.
+
+    It goes by owners and labels, which the object's creator chooses.
+    """
     owners = get_list(document, "metadata", "ownerReferences")
-    if place.group in UNSEEN_GROUPS or (
-        not place.group and place.resource not in RECORDED_CORE_RESOURCES
-    ):
+    if not is_recorded_kind(place):
         return True
     if place.qualified_resource == "endpoints":
         return "endpoints.kubernetes.io/managed-by" in get_string_map(

@@ -29,6 +29,7 @@ from countersign.decision.undo_window import has_cascading_deletions
 from countersign.features.undo.history.bodies import pack_body
 from countersign.features.undo.history.copy_rule import CopyRule
 from countersign.features.undo.history.crd_objects import CrdObjectCopier
+from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.destruction import (
     find_environments,
     gains_owner,
@@ -65,6 +66,7 @@ class HistoryRecorder:
         rule: CopyRule,
         *,
         crd_objects: CrdObjectCopier,
+        creations: CreationLookup,
     ) -> None:
         self._api = api
         self._state = state
@@ -75,6 +77,7 @@ class HistoryRecorder:
         self._writer = writer
         self._rule = rule
         self._crd_objects = crd_objects
+        self._creations = creations
 
     async def record_or_deny(self, request: Request, allow: AdmissionAnswer) -> AdmissionAnswer:
         """Record a write, or deny it if it needs a copy and gets none.
@@ -247,7 +250,7 @@ class HistoryRecorder:
         CannotDecideError.
         """
         snapshot = self._state.snapshot()
-        if not is_recordable(request, self._own_namespaces):
+        if not await self._is_object_recorded(request, snapshot):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
         is_aside = _is_put_aside(request, snapshot)
@@ -273,6 +276,23 @@ class HistoryRecorder:
         if lost and is_aside_update:
             raise CannotDecideError(lost)
         return lost
+
+    async def _is_object_recorded(self, request: Request, snapshot: Snapshot) -> bool:
+        """What looks like a controller's object is recorded only for the requester that created it.
+
+        Otherwise an agent could hide its pod by naming any object as its controller.
+        """
+        if is_recordable(request, self._own_namespaces):
+            return True
+        if not is_recordable(request, self._own_namespaces, even_if_ephemeral=True):
+            return False
+        if not _is_requester_recorded(request, snapshot):
+            return False
+        if request.operation is Operation.CREATE:
+            return True
+        with suppress(ApiError):
+            return await self._creations.has_created(request.user.username, request.target_uid)
+        return False
 
     async def _write_and_wait(
         self, request: Request, snapshot: Snapshot, draft: Draft, *, reviewers_expect_restore: bool

@@ -139,10 +139,22 @@ class Rewind:
     def _revert_creation(self, change: RecordedChange) -> None:
         document = self.earliest.document
         if change.entry.uid == self._live_uid and not self.was_deleted:
-            digest = get_string(change.body, "digest")
             self.is_new = True
-            self.is_untouched = matches_digest(strip_metadata_and_status(document), digest)
+            self.is_untouched = _is_as_created(document, change)
             self.current = Version({})
         if change.entry.uid == get_uid(document) or not document:
             self.earliest = Version({})
             self.was_deleted = False
+
+
+def _is_as_created(document: JsonObject, creation: RecordedChange) -> bool:
+    """A pod that the scheduler has bound to a node since counts as unchanged."""
+    digest = get_string(creation.body, "digest")
+    contents = strip_metadata_and_status(document)
+    if matches_digest(contents, digest):
+        return True
+    if creation.entry.place.qualified_resource != "pods":
+        return False
+    unbound = dict(get_mapping(document, "spec"))
+    unbound.pop("nodeName", None)
+    return matches_digest({**contents, "spec": unbound}, digest)
