@@ -107,6 +107,15 @@ async def test_large_collections_are_listed_in_pages(api, server, world):
         await wait_until(lambda: "n-0" not in site.state.snapshot().namespaces)
 
 
+async def test_page_size_recovers_after_one_large_object(api, world):
+    world.create("configmaps", "a", namespace="shop", data={"x": "y" * 2_100_000})
+    for number in range(7):
+        world.create("configmaps", f"b-{number}", namespace="shop")
+    pages = api.list_pages("/api/v1/namespaces/shop/configmaps")
+    found = [(len(page.objects), page.has_more) async for page in pages]
+    assert found == [(1, True), (1, True), (2, True), (4, False)]
+
+
 async def test_page_size_shrinks_for_large_objects(api, server, world):
     """An agent can write a megabyte into each object, so 250 at once would exceed a pod's memory."""
     for number in range(10):
@@ -119,7 +128,7 @@ async def test_page_size_shrinks_for_large_objects(api, server, world):
             for asked in server.asked
             if asked.path == NAMESPACES and "watch" not in asked.query
         ]
-        assert [int(asked.query["limit"]) for asked in lists][:5] == [250, 62, 15, 3, 6]
+        assert [int(asked.query["limit"]) for asked in lists][:5] == [250, 62, 15, 3, 3]
         assert all(asked.headers["Accept-Encoding"] == "identity" for asked in lists), (
             "compressed they would seem small"
         )

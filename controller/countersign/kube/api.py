@@ -68,6 +68,7 @@ class ListPage(NamedTuple):
 
     objects: Sequence[JsonObject]
     version: str
+    has_more: bool = False
 
 
 class Api(Protocol):

@@ -130,12 +130,12 @@ class KubernetesApi:
         """List a collection in pages.
 
         This follows the Kubernetes API concepts, "Retrieving large results sets in chunks". A page
-        that is too large is requested again with a lower limit.
+        that is too large is requested again with a lower limit, which rises only after a small page.
         """
         limit, rest = MAX_PAGE_OBJECTS, _WATCH_CACHE_QUERY if cached else {}
         while True:
             try:
-                page = await self._request_json(
+                raw = await self._request_bytes(
                     "GET",
                     path,
                     query={"limit": str(limit), **rest},
@@ -146,15 +146,19 @@ class KubernetesApi:
             except _TooLargeError:
                 limit = max(limit // 4, 1)
                 continue
+            if 2 * len(raw) <= _MAX_PAGE_BYTES:
+                limit = min(limit * 2, MAX_PAGE_OBJECTS)
+            page = _parse_response(raw)
             objects, following = parse_list_page(page)
-            yield ListPage(objects, get_string(page, "metadata", "resourceVersion"))
+            version = get_string(page, "metadata", "resourceVersion")
+            # Keep no reference while suspended, so that the caller can free the page. One object
+            # may take a third of the process's memory.
+            unread = [ListPage(objects, version, has_more=bool(following))]
+            del raw, page, objects
+            yield unread.pop()
             if not following:
                 return
             rest = {"continue": following}
-            # Free this page before fetching the next, since one object may take a third of the
-            # process's memory.
-            del page, objects
-            limit = min(limit * 2, MAX_PAGE_OBJECTS)
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
         return await self._request_json("POST", path, body=body, timeout=timeout)
@@ -215,13 +219,18 @@ class KubernetesApi:
             response.close()
 
     async def _request_json(
-        self, method: str, path: str, *, timeout: float, most: int = 0, **parts: Any
+        self, method: str, path: str, *, timeout: float, **parts: Any
     ) -> JsonObject:
+        return _parse_response(await self._request_bytes(method, path, timeout=timeout, **parts))
+
+    async def _request_bytes(
+        self, method: str, path: str, *, timeout: float, most: int = 0, **parts: Any
+    ) -> bytes:
         try:
             async with asyncio.timeout(timeout):
                 response = await self._send_with_retry(method, path, timeout=timeout, **parts)
                 try:
-                    return _parse_response(await _read_body(response, most))
+                    return await _read_body(response, most)
                 finally:
                     response.release()
         except _TRANSPORT_ERRORS as error:
