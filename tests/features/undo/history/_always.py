@@ -14,6 +14,7 @@ from countersign.features.undo.history.entry_writer import (
     HistoryEntryWriter,
     create_changes_counter,
 )
+from countersign.kube.api import ListPage
 from countersign.policies.objects import get_collection_path
 from tests.features.undo.history._recorded import STORE, build_write
 from tests.support.objects import build_user_info
@@ -75,6 +76,14 @@ def create_crd(harness, *, unserved=()):
     ]
     spec = {"group": "example.com", "names": {"plural": "stores"}, "versions": versions}
     return harness.world.create(CRDS.resource, CRD_NAME, spec=spec)
+
+
+def break_off_listings(harness, first_page, error):
+    async def list_pages(_):
+        yield ListPage(first_page, "1", has_more=True)
+        raise error
+
+    harness.api.list_pages = list_pages
 
 
 class Leader(OperatorHarness):

@@ -14,7 +14,7 @@ from countersign.features.undo.history import always, crd_objects
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import UNKNOWN_USER, decompress_body, get_encoded_body
 from countersign.features.undo.history.webhook_configuration import build_always_cluster_webhooks
-from countersign.kube.api import ApiError
+from countersign.kube.api import ApiError, ListPage
 from countersign.policies.objects import get_collection_path
 from tests.features.undo.history._always import (
     ALICE,
@@ -22,6 +22,7 @@ from tests.features.undo.history._always import (
     RBAC,
     WEBHOOKS,
     Leader,
+    break_off_listings,
     build_cluster_deletion,
     create_and_delete_configuration,
     create_crd,
@@ -207,9 +208,48 @@ def test_crds_entry_says_why_its_objects_are_lost(harness, monkeypatch, fault, l
     assert (crd.object_count, crd.objects_lost, objects) == (None, lost, [])
 
 
+@pytest.mark.parametrize(
+    ("error", "lost"), [(TimeoutError(), "too-slow"), (ApiError(410, "expired"), "unreadable")]
+)
+def test_finished_copies_are_kept_if_the_listing_breaks_off(harness, error, lost):
+    store = create_store(harness, "db")
+    break_off_listings(harness, [store], error)
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness)))
+    crd, [db] = split_entries(harness)
+    assert (crd.object_count, crd.objects_lost, read_copy(harness, db)) == (2, lost, store)
+
+
+def test_large_crd_is_cut_short_while_the_memory_is_full(harness, monkeypatch):
+    monkeypatch.setattr(crd_objects, "_MAX_UNWRITTEN_BYTES", 0)
+    for number in range(70):
+        create_store(harness, f"db-{number}")
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness)))
+    crd, objects = split_entries(harness)
+    assert (crd.object_count, crd.objects_lost) == (len(objects) + 1, "too-slow")
+
+
+def test_small_crd_does_not_wait_until_the_large_ones_are_listed(harness):
+    page_counts = [5, 5, 5, 1]
+    finished = []
+
+    async def list_pages(_):
+        count = page_counts.pop(0)
+        try:
+            for number in range(1, count + 1):
+                await asyncio.sleep(0)
+                yield ListPage([], "1", has_more=number < count)
+        finally:
+            finished.append(count)
+
+    harness.api.list_pages = list_pages
+    crd = create_crd(harness)
+    record(harness, *(build_cluster_deletion(CRDS, crd, user) for user in "abcd"))
+    assert finished == [1, 5, 5, 5]
+
+
 def test_full_queues_drop_no_object_that_was_counted(harness, monkeypatch):
     monkeypatch.setattr(always, "_MAX_QUEUED_BYTES", 0)
-    monkeypatch.setattr(crd_objects, "_MAX_QUEUED_BYTES", 0)
+    monkeypatch.setattr(crd_objects, "_MAX_UNWRITTEN_BYTES", 0)
     for number in range(20):
         create_store(harness, f"db-{number}")
     crd = create_crd(harness)

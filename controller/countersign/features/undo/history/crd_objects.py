@@ -1,14 +1,15 @@
 """Copies the objects of a CRD that is being deleted, since Kubernetes removes them without admission.
 
 They are listed before the CRD's deletion is answered, and written afterwards. Whatever goes wrong,
-the deletion goes on, and the CRD's entry says why its objects are lost.
+the deletion goes on, and the CRD's entry says why objects are lost. If the listing breaks off, the
+finished copies are still written.
 """
 
 import asyncio
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import aclosing
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from countersign.api.history import get_history_namespace
@@ -37,15 +38,26 @@ from countersign.kube.errors import CountersignError
 
 _log: Final = logging.getLogger(__name__)
 
-# Helm deletes all CRDs of a release at once, and a parsed page can take 24 MB.
-_MAX_PARALLEL_LISTS: Final = 3
+# Helm deletes all CRDs of a release at once, and a parsed page can take 24 MB. The CRDs take turns
+# page by page, so that a small one does not wait until the large ones are finished.
+_MAX_PARALLEL_PAGES: Final = 3
 _MAX_PARALLEL_WRITES: Final = 8
-_MAX_QUEUED_BYTES: Final = 2 * MAX_CRD_BYTES
+# While the unwritten copies of all CRDs take more than this, only small CRDs are copied whole.
+_MAX_UNWRITTEN_BYTES: Final = 4 * MAX_CRD_BYTES
+_SMALL_CRD_BYTES: Final = 128 * 2**10
 _BYTES_PER_DRAFT: Final = 2 * 2**10
 
 
-class _TooManyObjectsError(Exception):
-    """A limit of crd_limits.py is exceeded."""
+@dataclass(eq=False, slots=True)
+class _Copies:
+    """The finished copies of one CRD's objects."""
+
+    drafts: list[Draft] = field(default_factory=list)
+    body_bytes: int = 0
+
+    @property
+    def memory_bytes(self) -> int:
+        return self.body_bytes + len(self.drafts) * _BYTES_PER_DRAFT
 
 
 class CrdObjectCopier:
@@ -55,10 +67,10 @@ class CrdObjectCopier:
         self._api = api
         self._writer = writer
         self._own_namespaces = (namespace, get_history_namespace(namespace))
-        self._list_slots = asyncio.Semaphore(_MAX_PARALLEL_LISTS)
+        self._page_slots = asyncio.Semaphore(_MAX_PARALLEL_PAGES)
         self._write_slots = asyncio.Semaphore(_MAX_PARALLEL_WRITES)
-        # the unfinished writes of each CRD, with the memory that they hold
-        self._queue: dict[asyncio.Task[None], int] = {}
+        self._unwritten: set[_Copies] = set()
+        self._writes: set[asyncio.Task[None]] = set()
 
     async def copy_objects(
         self, request: Request, snapshot: Snapshot, draft: Draft, *, timeout: float
@@ -71,43 +83,57 @@ class CrdObjectCopier:
             return draft
         if get_string(request.old_object, "spec", "group") == GROUP:
             return draft
+        copies = _Copies()
+        self._unwritten.add(copies)
         try:
-            async with asyncio.timeout(timeout), self._list_slots:
-                # Waiting bounds the memory, and drops no copy that an entry has counted.
-                while sum(self._queue.values()) > _MAX_QUEUED_BYTES:
-                    await asyncio.wait(self._queue, return_when=asyncio.FIRST_COMPLETED)
-                copies = await self._list_objects(request, snapshot, draft.entry)
+            async with asyncio.timeout(timeout):
+                why_lost = await self._list_objects(request, snapshot, draft.entry, copies)
         except TimeoutError:
-            return _mark_objects_as_lost(draft, OBJECTS_TOO_SLOW)
-        except _TooManyObjectsError:
-            return _mark_objects_as_lost(draft, OBJECTS_TOO_MANY)
+            why_lost = OBJECTS_TOO_SLOW
+        except asyncio.CancelledError:
+            self._unwritten.remove(copies)
+            raise
         except Exception:  # noqa: BLE001  # No object, however malformed, may fail the deletion
-            return _mark_objects_as_lost(draft, OBJECTS_UNREADABLE)
+            why_lost = OBJECTS_UNREADABLE
         task = asyncio.create_task(self._write(copies))
-        self._queue[task] = sum(len(copy.body) + _BYTES_PER_DRAFT for copy in copies)
-        task.add_done_callback(self._queue.pop)
-        return draft._replace(entry=draft.entry._replace(object_count=len(copies)))
+        self._writes.add(task)
+        task.add_done_callback(self._writes.remove)
+        task.add_done_callback(lambda _: self._unwritten.remove(copies))
+        return draft._replace(entry=_add_outcome(draft.entry, len(copies.drafts), why_lost))
 
     async def drain(self) -> None:
-        await asyncio.gather(*self._queue)
+        await asyncio.gather(*self._writes)
 
     async def _list_objects(
-        self, request: Request, snapshot: Snapshot, crd_entry: HistoryEntry
-    ) -> list[Draft]:
+        self, request: Request, snapshot: Snapshot, crd_entry: HistoryEntry, copies: _Copies
+    ) -> str:
+        """Fill `copies`. Return why they are incomplete, or ""."""
         kind = _locate_objects(request.old_object or {})
-        copies: list[Draft] = []
-        size = 0
         async with aclosing(self._api.list_pages(kind.collection_path)) as pages:
-            async for page in pages:
-                for document in page.objects:
-                    deletion = _build_object_deletion(request, kind, document)
-                    if copy := self._draft_copy(deletion, snapshot, crd_entry):
-                        copies.append(copy)
-                        size += len(copy.body)
-                    if len(copies) > MAX_CRD_OBJECTS or size > MAX_CRD_BYTES:
-                        raise _TooManyObjectsError
-                del page  # Free it before the next one is fetched.
-        return copies
+            while True:
+                async with self._page_slots:
+                    page = await anext(pages)
+                    for document in page.objects:
+                        deletion = _build_object_deletion(request, kind, document)
+                        copy = self._draft_copy(deletion, snapshot, crd_entry)
+                        if copy and (why_lost := self._add_copy(copies, copy)):
+                            return why_lost
+                    if not page.has_more:
+                        return ""
+                    del page  # Free it before another CRD gets the slot.
+
+    def _add_copy(self, copies: _Copies, copy: Draft) -> str:
+        """Return why the listing must end without this copy, or "" once it is added."""
+        body_bytes = copies.body_bytes + len(copy.body)
+        if len(copies.drafts) >= MAX_CRD_OBJECTS or body_bytes > MAX_CRD_BYTES:
+            copies.drafts.clear()
+            return OBJECTS_TOO_MANY
+        is_full = sum(other.memory_bytes for other in self._unwritten) > _MAX_UNWRITTEN_BYTES
+        if is_full and copies.memory_bytes > _SMALL_CRD_BYTES:
+            return OBJECTS_TOO_SLOW
+        copies.drafts.append(copy)
+        copies.body_bytes = body_bytes
+        return ""
 
     def _draft_copy(
         self, deletion: Request, snapshot: Snapshot, crd_entry: HistoryEntry
@@ -123,8 +149,8 @@ class CrdObjectCopier:
         draft = draft._replace(entry=entry)
         return mark_as_always_recorded(draft) if crd_entry.always else draft
 
-    async def _write(self, copies: Sequence[Draft]) -> None:
-        remaining = iter(copies)
+    async def _write(self, copies: _Copies) -> None:
+        remaining = iter(copies.drafts)
         await asyncio.gather(*(self._write_next(remaining) for _ in range(_MAX_PARALLEL_WRITES)))
 
     async def _write_next(self, remaining: Iterator[Draft]) -> None:
@@ -159,6 +185,8 @@ def _build_object_deletion(
     )
 
 
-def _mark_objects_as_lost(draft: Draft, why: str) -> Draft:
-    _log.warning("the objects of the CRD %a are not copied: %s", draft.entry.place.name, why)
-    return draft._replace(entry=draft.entry._replace(objects_lost=why))
+def _add_outcome(crd_entry: HistoryEntry, copied: int, why_lost: str) -> HistoryEntry:
+    if not why_lost:
+        return crd_entry._replace(object_count=copied)
+    _log.warning("objects of the CRD %a are not copied: %s", crd_entry.place.name, why_lost)
+    return crd_entry._replace(object_count=copied + 1 if copied else None, objects_lost=why_lost)

@@ -155,7 +155,9 @@ class HistoryEntry(NamedTuple):
     `is_cluster_copy` marks a cluster-scoped object that `recordDeletions: Always` copied, one in
     `kube-system`, and an object of a deleted CRD. The last has the CRD's UID among its `owners`, and the CRD's deleter.
     The CRD's own entry says how many objects it had in `object_count`, or else in `objects_lost`
-    why they were not copied. With neither, nobody tried to copy them.
+    why they were not copied. With neither, nobody tried to copy them. With both, the listing broke
+    off. `object_count` is then one more than was copied, so that a plugin that reads only this
+    count still reports a loss.
     `created` is the creationTimestamp of a deleted object, or None if the header lacks that key.
     `undo_run` comes from LABEL_RUN, which only `undo` writes.
     """

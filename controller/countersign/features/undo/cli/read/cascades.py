@@ -64,7 +64,8 @@ def _find_definitions_of_lost_owners(
     uncopied = [
         root
         for root in cascades.roots
-        if root.place.qualified_resource == DEFINITIONS and root.object_count is None
+        if root.place.qualified_resource == DEFINITIONS
+        and (root.object_count is None or root.objects_lost)
     ]
     orphans = [root for root in cascades.roots if root.owners and not root.author]
     orphans = _select_near(orphans, uncopied)
