@@ -11,7 +11,10 @@ from countersign.features.undo.cli.read.history_filter import is_name_of_object
 from countersign.features.undo.cli.read.presence import Absent, Present
 from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.evidence import (
+    RecordedChange,
+    select_changes_persisted_by_api_server,
+)
 from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.kube.times import render_time
@@ -56,6 +59,17 @@ def test_undo_keeps_an_agents_older_value_that_a_human_restored():
         UndoAction.STAYS,
         StepCause.CHANGED_SINCE.of(["spec.a"]),
     )
+
+
+@pytest.mark.parametrize(("generation", "value"), [(1, 0), (9, 2)])
+def test_newer_object_with_the_name_neither_proves_nor_rules_out_an_update(generation, value):
+    old = {"metadata": {"uid": "u", "generation": 4}, "spec": {"a": 1}}
+    new = {"metadata": {"uid": "u", "generation": 5}, "spec": {"a": 2}}
+    entry = HistoryEntry("change", NOW, NOW, UPDATE, PLACE, "u")
+    update = RecordedChange(entry, build_history_entry_body(UPDATE, PLACE, old, new))
+    newer = {"metadata": {"uid": "other", "generation": generation}, "spec": {"a": value}}
+    stored = select_changes_persisted_by_api_server([update], newer)
+    assert stored == [update._replace(proven=False)]
 
 
 def test_undo_ignores_a_recorded_delete_request_if_the_object_was_not_deleted():

@@ -112,12 +112,13 @@ def _select_persisted_changes_of_one_uid(
 
     # An update that is based on the object's last resourceVersion was not stored, or else there
     # would be a later one.
-    last_state = live_object
+    last_state: JsonObject = {}
     last_version = ""
     if deletion:
         last_state = get_mapping(deletion.body, "object")
         last_version = deletion.entry.based_on
     elif is_live:
+        last_state = live_object
         last_version = get_string(live_object, "metadata", "resourceVersion")
     if last_version.isdecimal():
         updates = [
