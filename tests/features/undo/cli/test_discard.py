@@ -2,6 +2,7 @@
 
 import pytest
 
+from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.discard import discard_retained_data
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._retained import LATER, FakeRetentionCluster, run_undo
@@ -61,6 +62,20 @@ def test_discard_names_the_volumes_that_the_operator_has_not_released(cluster):
         == 0
     )
     assert cluster.get_objects_by_name("persistentvolumes") == {}
+
+
+def test_failed_read_during_the_wait_is_not_called_a_timeout(cluster, monkeypatch):
+    def fail(*_, **__):
+        raise KubectlError("etcd is down", "Error from server (InternalError): etcd is down")
+
+    def break_cluster(_):
+        cluster.send_raw_request = fail
+
+    cluster.add_retained_deletion()
+    cluster.operator_works = False
+    monkeypatch.setattr("time.sleep", break_cluster)
+    with pytest.raises(KubectlError, match="etcd is down"):
+        discard_retained_data(cluster, cluster.build_interactive_terminal(), yes=True)
 
 
 def test_discard_names_volumes_that_stay_because_their_original_reclaim_policy_is_retain(cluster):

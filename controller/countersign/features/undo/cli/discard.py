@@ -12,7 +12,11 @@ from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Part, Terminal, style_bold, style_green, style_red
 from countersign.features.undo.cli.apply.records import annotate_record
-from countersign.features.undo.cli.dialog import explain_permission_errors, wait_until
+from countersign.features.undo.cli.dialog import (
+    WaitTimeoutError,
+    explain_permission_errors,
+    wait_until,
+)
 from countersign.features.undo.cli.discard_history import (
     confirm_and_delete_entries,
     delete_entries,
@@ -321,7 +325,7 @@ def _wait_until_discarded(
 
     try:
         wait_until(terminal, is_discard_complete, "the retained data is deleted", "")
-    except CountersignError:
+    except WaitTimeoutError:
         raise CountersignError(
             f"The retained data is not yet deleted after two minutes. Remaining volumes: {', '.join(left) or 'none'}. Check that Countersign's operator and the storage driver are running. "
             "Then run the same command again. Do not delete the PersistentVolumes with kubectl, because that would leave their disks behind."
