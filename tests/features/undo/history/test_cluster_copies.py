@@ -354,10 +354,25 @@ def test_last_version_is_copied_once_even_if_the_watch_missed_the_deletion(recor
     assert (copy["kind"], copy["webhooks"]) == ("MutatingWebhookConfiguration", [{"name": "a"}])
 
 
-@pytest.mark.parametrize("why", ["owned", "not recording", "no history", "returned"])
+@pytest.mark.parametrize(
+    ("kind", "name", "copies"),
+    [
+        ("Namespace", "knative", 1),
+        ("ClusterRole", "kyverno", 1),
+        ("ClusterRole", "countersign-operator", 0),
+        ("ClusterRole", "countersign-history", 0),
+    ],
+)
+def test_owned_configuration_is_copied_unless_it_is_ours(recording, kind, name, copies):
+    owner = {"kind": kind, "name": name, "uid": "owner"}
+    create_and_delete_configuration(recording, ownerReferences=[owner])
+    Leader(recording).catch_up()
+    assert len(list_entries(recording)) == copies
+
+
+@pytest.mark.parametrize("why", ["not recording", "no history", "returned"])
 def test_configuration_is_not_copied(recording, why):
-    owners = [{"uid": "owner"}] if why == "owned" else []
-    create_and_delete_configuration(recording, ownerReferences=owners)
+    create_and_delete_configuration(recording)
     if why == "not recording":
         recording.story.update_spec("protectedenvironments", "default", recordDeletions=None)
     if why == "returned":

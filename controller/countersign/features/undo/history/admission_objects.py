@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.api.history import get_history_namespace
+from countersign.api.history import NAME, get_history_namespace
 from countersign.cache.views import Watches
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -39,18 +39,20 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
+from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.kube.times import parse_optional_time
 from countersign.policies.objects import API, COLLECTIONS, get_collection_path
 
 _GROUP, _VERSION = API.split("/")
 _KINDS: Final = tuple(kind for kind in COLLECTIONS if kind.startswith(("Mutating", "Validating")))
 _RECREATION_PERIOD: Final = timedelta(minutes=1)
+_OUR_OWNERS: Final = (("ClusterRole", OWNER_CLUSTER_ROLE), ("ClusterRole", NAME))
 
 
 class _WatchedObject(NamedTuple):
     created: datetime | None
     compressed: bytes
-    """Empty if it has an owner, as all of Countersign's own have."""
+    """Empty if it is Countersign's own."""
 
 
 class _Deletion(NamedTuple):
@@ -163,7 +165,11 @@ def _summarize_object(kind: str, document: JsonObject) -> _WatchedObject:
     """
     created = parse_optional_time(get_string(document, "metadata", "creationTimestamp"))
     compressed = b""
-    if not get_list(document, "metadata", "ownerReferences"):
+    is_ours = any(
+        (get_string(owner, "kind"), get_string(owner, "name")) in _OUR_OWNERS
+        for owner in get_list(document, "metadata", "ownerReferences")
+    )
+    if not is_ours:
         whole = {**document, "apiVersion": API, "kind": kind}  # The items of a list lack these.
         with suppress(RecursionError):
             compressed = zlib.compress(render_canonical_json(whole).encode())
