@@ -128,6 +128,15 @@ async def test_api_error_carries_the_servers_reason(api, server, code, reason):
     assert error.value.reason == reason
 
 
+async def test_webhooks_denial_cannot_pass_for_a_taken_name(api, server):
+    message = 'admission webhook "unique.example.com" denied the request: it already exists'
+    body = build_status_body(409) | {"reason": "AlreadyExists", "message": message}
+    server.queue_response(NAMESPACES, 409, body)
+    with pytest.raises(ApiError) as error:
+        await api.create(NAMESPACES, {"metadata": {"name": "payments"}})
+    assert error.value.reason == ""
+
+
 @pytest.mark.parametrize(
     "body", [b"404 page not found\n", b"{}", b"[]", b"\xff", b"", b'{"kind":"Status","code":500}']
 )

@@ -387,4 +387,6 @@ def _build_status_error(status: Any) -> ApiError:
     code = status.get("code", 0) if isinstance(status, Mapping) else 0
     message = get_string(status, "message") or f"The API server answered {code}."
     error_type = _ERRORS.get(code, ApiError)
-    return error_type(code, message, get_string(status, "reason"))
+    # A webhook chooses the reason of its denial, but the API server begins the message.
+    is_from_webhook = message.startswith('admission webhook "')
+    return error_type(code, message, "" if is_from_webhook else get_string(status, "reason"))
