@@ -242,7 +242,7 @@ class Kubectl:
         arguments = [verb, f"--raw={self._raw_api_path_prefix}{path}"]
         if body:
             arguments += ["-f", "-"]
-        if verb == "replace":
+        if verb == "replace":  # kubectl 1.27 would first download the whole OpenAPI schema.
             arguments.append("--validate=false")
         return _parse_json_output(self._run_waiting_for_first_authentication(arguments, body)[0])
 
