@@ -34,6 +34,21 @@ def drop_second_copies(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
     return [each for each in entries if not is_second_copy(each)]
 
 
+def is_collected_with(dependent: HistoryEntry, owner: HistoryEntry) -> bool:
+    """Whether the garbage collector, or somebody unknown, deleted an object after its owner.
+
+    That may be days later, if the owner is a namespace.
+    """
+    is_later = dependent.at - owner.at > -_CLOCK_SKEW
+    return is_later and owner.uid in dependent.owners and not dependent.author
+
+
+def is_same_request(first: HistoryEntry, second: HistoryEntry) -> bool:
+    """Whether both entries record one request, which the API server sent to two webhook entries."""
+    is_simultaneous = abs(first.at - second.at) < _CLOCK_SKEW
+    return is_simultaneous and (first.uid, first.username) == (second.uid, second.username)
+
+
 class Cascades:
     """`deletions` has each object's last attempt by UID, since the earlier ones must have failed.
 

@@ -91,9 +91,18 @@ def _find_definitions_of_lost_owners(
 def list_cluster_deletions_near(
     history: History, others: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns the deletions of cluster-scoped objects in the same minutes, the oldest first."""
+    """Returns the deletions of cluster-scoped objects in the same minutes, the oldest first.
+
+    Those of the objects that the `others` owned count whenever they were.
+    """
     cascades = Cascades(history.list_entries(build_scope([CLUSTER_SCOPE])))
-    nearby = _select_near(list_deletions_not_by_undo(cascades), others)
+    times = sorted(other.at for other in others)
+    uids = {other.uid for other in others}
+    nearby = [
+        entry
+        for entry in list_deletions_not_by_undo(cascades)
+        if is_near_any(entry.at, times) or uids.intersection(entry.owners)
+    ]
     return sorted(nearby, key=lambda entry: entry.at)
 
 
