@@ -21,7 +21,7 @@ from countersign.features.undo.cli.read.history import (
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import is_alive
-from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.cascades import Cascades, is_collected_with
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS, RECREATED_BY_CONTROLLERS
@@ -93,16 +93,16 @@ def list_cluster_deletions_near(
 ) -> list[HistoryEntry]:
     """Returns the deletions of cluster-scoped objects in the same minutes, the oldest first.
 
-    Those of the objects that the `others` owned count whenever they were.
+    What Kubernetes deleted with one of the `others` counts however late that was.
     """
     cascades = Cascades(history.list_entries(build_scope([CLUSTER_SCOPE])))
     times = sorted(other.at for other in others)
-    uids = {other.uid for other in others}
-    nearby = [
-        entry
-        for entry in list_deletions_not_by_undo(cascades)
-        if is_near_any(entry.at, times) or uids.intersection(entry.owners)
-    ]
+    by_uid = {other.uid: other for other in others}
+    nearby = []
+    for entry in list_deletions_not_by_undo(cascades):
+        owners = [by_uid[uid] for uid in entry.owners if uid in by_uid]
+        if is_near_any(entry.at, times) or any(is_collected_with(entry, owner) for owner in owners):
+            nearby.append(entry)
     return sorted(nearby, key=lambda entry: entry.at)
 
 
