@@ -116,6 +116,13 @@ async def test_page_size_recovers_after_one_large_object(api, world):
     assert found == [(1, True), (1, True), (2, True), (4, False)]
 
 
+async def test_page_size_grows_from_the_first_limit(api, world):
+    for number in range(6):
+        world.create("configmaps", f"a-{number}", namespace="shop")
+    pages = api.list_pages("/api/v1/namespaces/shop/configmaps", first_limit=2)
+    assert [len(page.objects) async for page in pages] == [2, 4]
+
+
 async def test_page_size_shrinks_for_large_objects(api, server, world):
     """An agent can write a megabyte into each object, so 250 at once would exceed a pod's memory."""
     for number in range(10):

@@ -329,6 +329,7 @@ class MemoryApi:
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
+        first_limit: int | None = None,  # noqa: ARG002  # The fake has only one page
     ) -> AsyncGenerator[ListPage, None]:
         page = await self.get(path, accept=accept, timeout=timeout)
         if cached and self.cache:

@@ -94,10 +94,12 @@ class Api(Protocol):
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
+        first_limit: int | None = None,
     ) -> AsyncGenerator[ListPage, None]:
         """List a whole collection page by page.
 
         To save memory, the size of a page in bytes is limited, unless it has only one object.
+        `first_limit` lowers the number of objects in the first page.
 
         `timeout` applies to each page. With `cached`, read from the API server's watch cache, which
         answers at once but may lag behind, as a watch does. Raises ApiError, or another

@@ -126,13 +126,15 @@ class KubernetesApi:
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
+        first_limit: int | None = None,
     ) -> AsyncGenerator[ListPage, None]:
         """List a collection in pages.
 
         This follows the Kubernetes API concepts, "Retrieving large results sets in chunks". A page
         that is too large is requested again with a lower limit, which rises only after a small page.
         """
-        limit, rest = MAX_PAGE_OBJECTS, _WATCH_CACHE_QUERY if cached else {}
+        limit = first_limit or MAX_PAGE_OBJECTS
+        rest = _WATCH_CACHE_QUERY if cached else {}
         while True:
             try:
                 raw = await self._request_bytes(

@@ -79,7 +79,7 @@ def create_crd(harness, *, unserved=()):
 
 
 def break_off_listings(harness, first_page, error):
-    async def list_pages(_):
+    async def list_pages(*_, **__):
         yield ListPage(first_page, "1", has_more=True)
         raise error
 

@@ -232,7 +232,7 @@ def test_small_crd_does_not_wait_until_the_large_ones_are_listed(harness):
     page_counts = [5, 5, 5, 1]
     finished = []
 
-    async def list_pages(_):
+    async def list_pages(*_, **__):
         count = page_counts.pop(0)
         try:
             for number in range(1, count + 1):

@@ -41,6 +41,8 @@ _log: Final = logging.getLogger(__name__)
 # Helm deletes all CRDs of a release at once, and a parsed page can take 24 MB. The CRDs take turns
 # page by page, so that a small one does not wait until the large ones are finished.
 _MAX_PARALLEL_PAGES: Final = 3
+# With large objects, most of the time would otherwise go to pages that are too large to be read.
+_FIRST_PAGE_OBJECTS: Final = 8
 _MAX_PARALLEL_WRITES: Final = 8
 # While the unwritten copies of all CRDs take more than this, only small CRDs are copied whole.
 _MAX_UNWRITTEN_BYTES: Final = 4 * MAX_CRD_BYTES
@@ -109,7 +111,8 @@ class CrdObjectCopier:
     ) -> str:
         """Fill `copies`. Return why they are incomplete, or ""."""
         kind = _locate_objects(request.old_object or {})
-        async with aclosing(self._api.list_pages(kind.collection_path)) as pages:
+        pages = self._api.list_pages(kind.collection_path, first_limit=_FIRST_PAGE_OBJECTS)
+        async with aclosing(pages):
             while True:
                 async with self._page_slots:
                     page = await anext(pages)
