@@ -1,8 +1,9 @@
 """Decides whether a deleted cluster-scoped object belongs to the application that a plan restores.
 
 A tenant can write anything into their namespace, Helm's manifests included. So an object there
-never pulls in a cluster-scoped one by naming it. That object must have been deleted within five
-minutes of it, and one of these must hold:
+never pulls in a cluster-scoped one by naming it. Unless Kubernetes has deleted that object with a
+restored owner, it must have been deleted within five minutes of a restored object, and one of
+these must hold:
 
 - its own Helm annotations name the release;
 - it calls a restored Service;
@@ -33,7 +34,7 @@ from countersign.features.undo.cli.read.cascades import (
     list_deletions_not_by_undo,
 )
 from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
-from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.cascades import Cascades, is_collected_with
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS
@@ -69,6 +70,7 @@ class Application:
         self, steps: Sequence[UndoStep], absent: Collection[ObjectLocation], kinds: Kinds
     ) -> None:
         self._absent = {place.display_name for place in absent}
+        self._deletions = {step.deletions[-1].entry.uid: step.deletions[-1].entry for step in steps}
         self._by_name: dict[str, list[UndoStep]] = {}
         self._by_release: defaultdict[str, list[UndoStep]] = defaultdict(list)
         self._by_need: defaultdict[str, list[UndoStep]] = defaultdict(list)
@@ -90,6 +92,10 @@ class Application:
 
     def explain_membership(self, deletion: RecordedChange) -> StepNote | None:
         """Returns None if the object does not belong to the application."""
+        for uid in deletion.entry.owners:
+            owner = self._deletions.get(uid)
+            if owner and is_collected_with(deletion.entry, owner):
+                return StepCause.WENT_WITH.of(owner.place.display_name)
         for tie in self._list_ties(deletion.entry.place, get_mapping(deletion.body, "object")):
             for step in tie.steps:
                 if self._went_together(deletion.entry, step, tie):
