@@ -71,7 +71,8 @@ def test_objects_without_copies_are_said_to_be_lost(cluster, ledgers, cause):
     assert (list_rows(cluster), " erin " in cluster.shown) == ([CRD], True)
     for dry_run in (True, False, False):
         assert cluster.undo(CRD, privileged=True, dry_run=dry_run) == 1
-        assert re.search("objects of these CRDs are lost.*copied in future", cluster.shown)
+        assert "objects of these CRDs are lost" in cluster.shown
+        assert ("let Countersign list it" in cluster.shown) == (cause == OBJECTS_UNREADABLE)
     assert all(cluster.read(owned) for _, owned in ledgers)
 
 

@@ -1,5 +1,6 @@
 """A CRD returns with those of its objects that were copied before the listing broke off."""
 
+from datetime import timedelta
 
 import pytest
 
@@ -35,3 +36,17 @@ def test_dependents_return_even_if_their_owner_was_not_copied(cluster):
     assert cluster.undo(CRD, privileged=True) == 1
     assert cluster.read(copied)
     assert cluster.read(owned)
+    assert "took too long: ledgers.example.com (except 1 copied)." in cluster.shown
+
+
+@pytest.mark.parametrize(("seconds_earlier", "status"), [(0.1, 0), (30, 1)])
+def test_complete_listing_counts_only_for_the_same_request(cluster, seconds_earlier, status):
+    definition = cluster.create(build_definition())
+    ledgers = [cluster.add_ledger(namespace)[0] for namespace in ("shop", "bank")]
+    at = cluster.now()
+    record_listing(cluster, ledgers, at - timedelta(seconds=seconds_earlier))
+    record_listing(cluster, ledgers[:1], at, always=False, lost=OBJECTS_TOO_SLOW)
+    for document in (*ledgers, definition):
+        cluster.delete(document, by="")
+    assert cluster.undo(CRD, privileged=True) == status
+    assert all(map(cluster.read, ledgers)) == (status == 0)

@@ -13,6 +13,7 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
 from countersign.features.undo.cli.verify.steps import StepResult
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.cascades import is_same_request
 from countersign.features.undo.history.entry import (
     OBJECTS_TOO_MANY,
     OBJECTS_UNREADABLE,
@@ -38,7 +39,7 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
     could list them when the CRD was deleted (history/crd_objects.py).
     """
     deletions = [
-        step.deletions[-1].entry
+        _choose_best_listing(plan, step.deletions[-1].entry)
         for step in plan.steps
         if step.deletions and step.place.qualified_resource == DEFINITIONS
     ]
@@ -51,6 +52,8 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
             continue  # Its objects may still exist (stuck.py).
         if deletion.object_count is None:
             uncopied[deletion.objects_lost].append(name)
+        elif deletion.objects_lost:
+            uncopied[deletion.objects_lost].append(f"{name} (except {copies[deletion.uid]} copied)")
         elif copies[deletion.uid] < deletion.object_count:
             yield UndoFinding(
                 f"some objects of the CRD {name}",
@@ -62,13 +65,26 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
     for cause, names in sorted(uncopied.items()):
         listed = ", ".join(sorted(names))
         why = _WHY_NOT_COPIED.get(cause, "listing them took too long")
+        advice = _FROM_MANIFESTS
+        if cause in (OBJECTS_UNREADABLE, ""):
+            advice += f" To have a kind copied in future, let Countersign list it: {MANUAL}reference/change-history.md#objects-of-a-deleted-crd"
         yield UndoFinding(
             f"the objects of the CRD {listed}",
             FindingCause.OBJECTS_LOST,
             f"Any objects of these CRDs are lost, because {why}: {listed}.",
-            f"{_FROM_MANIFESTS} To have a kind copied in future, let Countersign list it: {MANUAL}reference/change-history.md#objects-of-a-deleted-crd",
+            advice,
             is_failure=True,
         )
+
+
+def _choose_best_listing(plan: Plan, deletion: HistoryEntry) -> HistoryEntry:
+    """A person's deletion can be recorded twice, each time with a listing and a timeout of its own."""
+    if deletion.objects_lost:
+        for stored in plan.history.stored.values():
+            is_complete = stored.entry.object_count is not None and not stored.entry.objects_lost
+            if is_complete and is_same_request(stored.entry, deletion):
+                return stored.entry
+    return deletion
 
 
 def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[str]:
