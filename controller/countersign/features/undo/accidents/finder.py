@@ -11,12 +11,11 @@ from typing import Final
 
 from countersign.features.undo.accidents.grouping import (
     ANNOUNCED_KINDS,
-    LONGEST_PRUNE,
     describe_accident,
     find_intended_uids,
     group_deletions,
 )
-from countersign.features.undo.history.cascades import Cascades, drop_second_copies
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades, drop_second_copies
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.features.undo.volumes.store import RetentionStore

@@ -6,15 +6,13 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.kube.times import render_time
 from countersign.operator.accidents import Accident
 
 ANNOUNCED_KINDS: Final = {"namespaces": "namespace", DEFINITIONS: "CRD", CLAIMS: "PVC"}
-LONGEST_PRUNE: Final = timedelta(minutes=5)
-"""What `undo` restores with a namespace: all that its deleter removed from it in this time."""
 # `undo` saves an object before it deletes it, and may wait for volumes in between.
 _LONGEST_REPLACEMENT: Final = timedelta(hours=1)
 _INERT_NAME: Final = re.compile(r"[a-z0-9][-a-z0-9]*")

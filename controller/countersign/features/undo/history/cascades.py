@@ -11,6 +11,13 @@ from typing import Final
 
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 
+LONGEST_PRUNE: Final = timedelta(minutes=5)
+"""How far apart two deletions may be, and still count as parts of one prune.
+
+In a *prune*, a tool such as Argo CD, Flux or `helm uninstall` deletes one object after another, and
+may wait for each. Nothing links these requests, so `undo` groups them by their times. "In the same
+minutes", "near" and "nearby" mean within this time.
+"""
 _CLOCK_SKEW: Final = timedelta(seconds=2)
 # An owner's finalizers delay the deletion of its dependents.
 _LONGEST_CASCADE: Final = timedelta(hours=1)

@@ -5,11 +5,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from countersign.features.undo.cli.read.cascades import (
-    LONGEST_PRUNE,
     is_by_controller,
     is_near_any,
     list_deleted_just_before,
 )
+from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import UNKNOWN_USER, HistoryEntry
 from countersign.features.undo.history.kinds import DEFINITIONS
 

@@ -14,7 +14,6 @@ from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.listing.accidents import group_into_accidents, is_major
 from countersign.features.undo.cli.listing.open_deletions import is_open, list_open_roots
 from countersign.features.undo.cli.read.cascades import (
-    LONGEST_PRUNE,
     format_all_deletions_flags,
     read_cascades,
 )
@@ -45,6 +44,7 @@ from countersign.features.undo.cli.select.names import (
     RetainedDisks,
     decide_name,
 )
+from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER

@@ -29,12 +29,11 @@ from countersign.features.undo.cli.plan.needs import (
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.cascades import (
-    LONGEST_PRUNE,
     is_by_controller,
     list_deletions_not_by_undo,
 )
 from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
-from countersign.features.undo.history.cascades import Cascades, is_collected_with
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades, is_collected_with
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS

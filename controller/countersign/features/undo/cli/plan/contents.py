@@ -9,7 +9,7 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, load_cascades
+from countersign.features.undo.cli.read.cascades import load_cascades
 from countersign.features.undo.cli.read.claims import mounts_claim
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Present
@@ -22,7 +22,7 @@ from countersign.features.undo.cli.read.records import (
 from countersign.features.undo.cli.select.changes import find_created_objects_to_keep
 from countersign.features.undo.cli.select.deletions import load_changes_of_record
 from countersign.features.undo.cli.select.selection import SelectionKind
-from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.inventory import (

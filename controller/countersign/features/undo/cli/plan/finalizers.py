@@ -20,7 +20,7 @@ from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, is_near_any
+from countersign.features.undo.cli.read.cascades import is_near_any
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.history import HistoryScope
 from countersign.features.undo.cli.read.operators import Operators, may_update
@@ -30,7 +30,7 @@ from countersign.features.undo.cli.read.terminating import (
     HeldObjectReader,
     name_held_objects,
 )
-from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import get_list, get_mapping, get_string

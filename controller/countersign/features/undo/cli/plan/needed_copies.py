@@ -9,8 +9,9 @@ from countersign.features.undo.cli.plan.absent import get_sliced_service
 from countersign.features.undo.cli.plan.helm import get_annotated_release
 from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.read.backends import SLICES
-from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE, read_cascades
+from countersign.features.undo.cli.read.cascades import read_cascades
 from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import get_mapping
 

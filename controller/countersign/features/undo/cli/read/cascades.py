@@ -7,7 +7,7 @@ namespace. A *prune* is a series of separate deletions by one user (`LONGEST_PRU
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient
@@ -21,7 +21,7 @@ from countersign.features.undo.cli.read.history import (
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import is_alive
-from countersign.features.undo.history.cascades import Cascades, is_collected_with
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades, is_collected_with
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS, RECREATED_BY_CONTROLLERS
@@ -29,13 +29,6 @@ from countersign.features.undo.history.manifests import drop_status_conditions_s
 from countersign.kube.document import get_list, get_mapping, get_string, get_uid
 from countersign.kube.times import render_time
 
-LONGEST_PRUNE: Final = timedelta(minutes=5)
-"""How far apart two deletions may be, and still count as parts of one prune.
-
-In a *prune*, a tool such as Argo CD, Flux or `helm uninstall` deletes one object after another, and
-may wait for each. Nothing links these requests, so `undo` groups them by their times. "In the same
-minutes", "near" and "nearby" mean within this time.
-"""
 _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
 
 

@@ -11,11 +11,10 @@ from typing import Final, NamedTuple
 
 from countersign.api.types import DEFAULT_KEEP_DELETED
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
 from countersign.features.undo.history.entry import ALWAYS, CREATE, DELETE, HistoryEntry
 from countersign.features.undo.history.eviction import (
     BY_NAMESPACE,

@@ -16,7 +16,6 @@ from countersign.cli.program_name import get_program_name
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import read_latest_revisions
 from countersign.features.undo.cli.plan.planner import Plan
-from countersign.features.undo.cli.read.cascades import LONGEST_PRUNE
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.kinds import ServedKinds
@@ -30,6 +29,7 @@ from countersign.features.undo.cli.read.presence import (
     select_present,
 )
 from countersign.features.undo.cli.verify.verdict import READ_AGAIN, FindingCause, UndoFinding
+from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import (
     CLAIMS,

@@ -2,7 +2,7 @@
 
 For example, the user restores one Deployment of a prune that also deleted a Service. The verdict
 then names the Service, with the command that restores it. "In the same minutes" means within
-`LONGEST_PRUNE` (read/cascades.py) of a deletion that has a step in the plan.
+`LONGEST_PRUNE` (history/cascades.py) of a deletion that has a step in the plan.
 
 The functions raise KubectlError.
 """
