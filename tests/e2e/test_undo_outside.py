@@ -44,6 +44,7 @@ class Operator:
         webhook = {"name": self.group, "clientConfig": {"service": service}, "sideEffects": "None"}
         webhook["admissionReviewVersions"] = ["v1"]
         workload = deployment("operator", replicas=1)
+        workload["spec"]["template"]["spec"]["serviceAccountName"] = "operator"
         selector = workload["spec"]["selector"]["matchLabels"]
         rule = {"apiGroups": [self.group], "resources": ["ledgers"], "verbs": ["list", "update"]}
         election = manifest("Role", self.name)
