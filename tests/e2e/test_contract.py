@@ -1,5 +1,5 @@
 """Runs the contract tests of the ports against the real adapters and a real API server, with the
-webhook's own credentials.
+webhook's own credentials, and those of `undo`'s fake cluster.
 """
 
 import asyncio
@@ -7,12 +7,14 @@ import asyncio
 import httpx
 import pytest
 
+from countersign.cli.kubectl import Kubectl
 from countersign.kube.client import KubernetesApi
 from tests.controlplane import kubeconfig
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.controlplane.people import request_token
 from tests.support.contracts import AdapterContractTests, AdaptersUnderTest
+from tests.support.undo_contract import UndoClusterContractTests
 from tests.support.world import KINDS, OURS, InMemoryCluster
 
 
@@ -80,3 +82,20 @@ async def site(cluster, tmp_path):
 
 class TestPorts(AdapterContractTests):
     """Runs the contract tests against the test session's cluster."""
+
+
+class TestUndoCluster(UndoClusterContractTests):
+    @pytest.fixture
+    def kubectl(self, cluster, monkeypatch):
+        monkeypatch.setenv("PATH", str(cluster.paths.bin), prepend=":")
+        kubectl = Kubectl([f"--kubeconfig={cluster.paths.user('admin')}"])
+        with kubectl.share_login():
+            yield kubectl
+
+    @pytest.fixture
+    def stranger(self, kubectl):
+        return Kubectl([*kubectl.flags, "--as=nobody"])
+
+    @pytest.fixture
+    def namespace(self, cluster):
+        return cluster.namespace("contract")

@@ -10,6 +10,7 @@ from itertools import count
 from threading import RLock
 from urllib.parse import parse_qs, unquote
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import API_VERSION
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.apply import journal
@@ -27,7 +28,14 @@ from countersign.features.undo.history.storage import (
     build_secret_for_entry_body,
 )
 from countersign.features.undo.volumes.record import INVENTORY_KEY
-from countersign.kube.document import get_list, get_mapping, get_namespace, get_string, get_uid
+from countersign.kube.document import (
+    get_list,
+    get_mapping,
+    get_namespace,
+    get_string,
+    get_uid,
+    is_terminating,
+)
 from countersign.kube.times import render_time
 from tests.features.undo.cli._retained import HOME, FakeRetentionCluster, build_manifest
 from tests.support.fake_kubectl import FakeTty
@@ -110,7 +118,7 @@ def build_helm_revision(revision, status, release="web", kind="Secret", manifest
 
 def _matches_selector(selector, labels):
     for term in re.findall(r"[^,(]+(?:\([^)]*\))?", selector):
-        key, operator, value = re.fullmatch(r"(\S+?)(?:(=|>| in )(.+))?", term).groups("")
+        key, operator, value = re.fullmatch(r"(\S+?)(?:(=|>| in )(.*))?", term).groups("")
         values = value.strip("()").split(",")
         if any(len(each) > 63 for each in values):
             raise KubectlError("unable to parse requirement", "Error from server (BadRequest)")
@@ -128,9 +136,9 @@ def _matches_selector(selector, labels):
 class HistoryCluster(FakeRetentionCluster):
     """Has the namespace `shop`, and records the agent's writes as the webhook does.
 
-    It supports label selectors, pages of 500, resourceVersions and preconditions. A writer's field
-    manager gets the top-level fields that it changes. It has no validation, no defaults and no
-    garbage collector.
+    tests/support/undo_contract.py says in what it is like an API server. A writer's field manager
+    gets the top-level fields that it changes. It has no validation, no defaults and no garbage
+    collector. It does not sort lists, and even a write that changes nothing makes a new version.
 
     `errors` maps a verb and a part of a path to the API server's answer. `meanwhile` runs once,
     before the next write outside the history. `mutate` is a mutating webhook, and `admit` a
@@ -138,6 +146,7 @@ class HistoryCluster(FakeRetentionCluster):
     """
 
     def __init__(self, monkeypatch):
+        self._stored_apis = set()
         super().__init__(monkeypatch)
         self.time = NOW
         self.errors = {}
@@ -277,9 +286,15 @@ class HistoryCluster(FakeRetentionCluster):
 
     # --- kubectl ---
 
+    def put(self, document):
+        self._stored_apis.add(get_string(document, "apiVersion"))
+        super().put(document)
+
     def send_raw_request(self, verb, path, document=None):
         with self._lock:
-            if verb == "patch" or path.endswith("/selfsubjectreviews"):
+            if verb == "patch":
+                return self._patch(path, document)
+            if path.endswith("/selfsubjectreviews"):
                 return super().send_raw_request(verb, path, document)
             path, _, query = unquote(path).partition("?")
             self._raise_injected_error(verb, path)
@@ -290,6 +305,7 @@ class HistoryCluster(FakeRetentionCluster):
                 return self._write(verb, path, deepcopy(document), options)
             if path in self.discovery:
                 return self.discovery[path]
+            self._raise_if_not_served(path)
             found = super().send_raw_request(verb, path)
             if not query:
                 return found
@@ -300,6 +316,9 @@ class HistoryCluster(FakeRetentionCluster):
                 for each in found["items"]
                 if _matches_selector(selector, get_mapping(each, "metadata", "labels"))
             ]
+            if "fieldSelector" in options:
+                field, _, value = options["fieldSelector"].partition("=")
+                items = [item for item in items if get_string(item, *field.split(".")) == value]
             start = int(options.get("continue", 0))
             end = start + int(options["limit"])
             return {
@@ -311,6 +330,26 @@ class HistoryCluster(FakeRetentionCluster):
         for (failing, part), answer in self.errors.items():
             if verb == failing and part in path:
                 raise KubectlError(answer, answer)
+
+    def _raise_if_not_served(self, path):
+        """It serves a custom API if discovery lists it, or if it has ever stored an object of it."""
+        found = re.match(r"/apis/(([^/]+)/[^/]+)/", path)
+        if not found or found[2] in BUILT_IN_GROUPS or found[1] in self._stored_apis:
+            return
+        api = f"/apis/{found[1]}"
+        if not (api in self.discovery or super().send_raw_request("get", api)["resources"]):
+            raise KubectlError(NOT_SERVED, NOT_SERVED)
+
+    def _patch(self, path, patch):
+        version = get_string(super().send_raw_request("get", path), "metadata", "resourceVersion")
+        if get_string(patch, "metadata", "resourceVersion") not in ("", version):
+            raise KubectlError(CONFLICT, CONFLICT)
+        patched = super().send_raw_request("patch", path, patch)
+        if "dryRun" in path:
+            return patched
+        if is_terminating(patched) and not get_list(patched, "metadata", "finalizers"):
+            return super().send_raw_request("delete", path)
+        return self._store(patched)
 
     def _write(self, verb, path, document, options):
         is_dry_run = "dryRun" in options
@@ -325,6 +364,9 @@ class HistoryCluster(FakeRetentionCluster):
             if is_dry_run:
                 return old
             self.calls.append((verb, old["metadata"]["name"]))
+            if get_list(old, "metadata", "finalizers"):
+                old["metadata"].setdefault("deletionTimestamp", render_time(self.now()))
+                return self._store(old)
             return super().send_raw_request(verb, path)
         if not isinstance(document.get("kind"), str) or f"/{document['kind'].lower()}s" not in path:
             raise KubectlError("the kind is wrong", "Error from server (BadRequest)")
@@ -344,8 +386,12 @@ class HistoryCluster(FakeRetentionCluster):
             old, "metadata", "resourceVersion"
         ):
             raise KubectlError(CONFLICT, CONFLICT)
-        elif "status" in old and not path.endswith("/status"):
+        elif path.endswith("/status"):
+            document = deepcopy(old) | {"status": document["status"]}
+        elif "status" in old:
             document["status"] = old["status"]
+        else:
+            document.pop("status", None)
         if is_dry_run:
             return document
         self.mutate(document)

@@ -271,6 +271,8 @@ class FakeRetentionCluster(FakeKubectl):
         found = self._get(plural, [name, f"--namespace={namespace}"])
         if verb == "patch" and name in self.refused:
             raise self.refused[name]
+        if verb == "patch":
+            _merge(found, document)
         if is_dry_run:
             return found
         if verb == "patch":
