@@ -3,12 +3,22 @@
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from tests.controlplane import waiting
-from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, manifest, pod_spec, volume
-from tests.e2e._applications import STORAGE_CLASS, get_collection, get_name, get_resource
+from tests.controlplane.api import OURS, path
+from tests.controlplane.objects import MERGE, build_crd, manifest, pod_spec, volume
+from tests.e2e._applications import (
+    FLUX_GROUP,
+    READABLE_GROUP,
+    STORAGE_CLASS,
+    UNREADABLE_GROUP,
+    get_collection,
+    get_name,
+    get_resource,
+    is_cluster_scoped,
+)
+from tests.e2e._recording import find_webhook_entry, recording_by_default
 from tests.e2e._undo_facts import erase_entries, list_unready, read_objects, wait_until_recorded
 
 DRIVER = "disk.example.com"
@@ -18,7 +28,51 @@ _HOOK = {
 }
 
 
-def install(cluster, application, operator, folder):
+@contextmanager
+def recording_environment(cluster):
+    """A CRD holds each API group open, so that no story waits until the operator discovers it."""
+    api = cluster.api
+    rule = {"apiGroups": [READABLE_GROUP], "resources": ["*"], "verbs": ["get", "list"]}
+    labels = {f"{OURS}/aggregate-to-webhook": "true"}
+    reader = manifest("ClusterRole", "stories", labels=labels, rules=[rule])
+    storage = manifest("StorageClass", STORAGE_CLASS, api="storage.k8s.io/v1", provisioner=DRIVER)
+    definitions = (
+        build_crd("Anchor", READABLE_GROUP),
+        build_crd("Anchor", UNREADABLE_GROUP),
+        build_crd("HelmRelease", FLUX_GROUP, versions=("v2",)),
+    )
+    with ExitStack() as stack:
+        stack.enter_context(api.temporary(path("clusterroles"), reader))
+        stack.enter_context(api.temporary("/apis/storage.k8s.io/v1/storageclasses", storage))
+        for definition in definitions:
+            if not api.exists(path("customresourcedefinitions", definition["metadata"]["name"])):
+                stack.enter_context(api.temporary(path("customresourcedefinitions"), definition))
+        stack.enter_context(recording_by_default(cluster))
+        name = stack.enter_context(cluster.protected("recorded", required=1))
+        always = {"recordDeletions": "Always", "retainVolumes": "Always"}
+        api.patch(path("protectedenvironments", name), {"spec": always})
+        for group in (READABLE_GROUP, UNREADABLE_GROUP, FLUX_GROUP):
+            waiting.until(
+                lambda group=group: f"'{group}'" in str(find_webhook_entry(cluster)),
+                f"the operator was to discover {group}",
+            )
+        yield name
+
+
+@contextmanager
+def installed(cluster, application, operator, folder):
+    with ExitStack() as stack:
+        # Other tests must not meet its cluster-scoped objects, nor its rows in the list.
+        for namespace in (application.namespace, application.record_namespace):
+            stack.callback(erase_entries, cluster.api, namespace)
+        for url in filter(is_cluster_scoped, application.paths):
+            stack.callback(cluster.delete, "admin", url)
+        stack.enter_context(playing_controllers(cluster.api, application))
+        _install(cluster, application, operator, folder)
+        yield
+
+
+def _install(cluster, application, operator, folder):
     if application.release:
         _install_release(cluster, application, folder)
     for url, document in application.objects.items():

@@ -42,6 +42,24 @@ _IMPLIED = {
     "pod quota": {"--wait"},
 }
 FEATURES = {*ACCIDENTS, *_NEWER_OBJECTS, *_OBSTACLES, *(trait[0] for trait in _TRAITS)}
+FEATURES.add("unrelated stuck crd")
+
+_WIDE_ROLES = ("role for all groups", "cluster-admin")
+_OPERATOR_CHOICES = (
+    # A story has one of each row.
+    ("crd", "database", "namespace"),
+    ("role for its kind", "role for its group", *_WIDE_ROLES),
+    ("bound by its name", "bound by its group"),
+    (
+        "operator loses everything",
+        "operator loses its namespace",
+        "operator loses its deployment",
+        "operator loses its binding",
+    ),
+    ("one deleter", "two deleters"),
+    ("readable kind", "unreadable kind"),
+)
+OPERATOR_FEATURES = {"unrelated stuck crd"}.union(*_OPERATOR_CHOICES)
 
 
 def draw_story(dice, seed):
@@ -59,4 +77,15 @@ def draw_story(dice, seed):
     for trait, probability, basis in _TRAITS:
         if dice.random() < probability and (not basis or basis in story):
             story.add(trait)
+    if seed % 2:
+        story.add("unrelated stuck crd")
+    return story
+
+
+def draw_operator_story(dice):
+    """Returns the OPERATOR_FEATURES of a story in which a database is deleted after its operator."""
+    story = {"custom resource", *map(dice.choice, _OPERATOR_CHOICES)}
+    # A wide role reaches the unrelated objects too, and no test can wait until they are an hour old.
+    if story.isdisjoint(_WIDE_ROLES) and dice.random() < 0.7:
+        story.add("unrelated stuck crd")
     return story

@@ -1,4 +1,4 @@
-"""The oracle: it runs commands as Alice, and judges them by the five laws.
+"""The oracle: it runs commands as Alice, and judges them by the first five laws.
 
 The laws are in test_undo_applications.py. A command's selection is known only within bounds. Status
 0 is judged by what it surely selects, and status 1 by all that it may concern.

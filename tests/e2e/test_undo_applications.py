@@ -8,6 +8,11 @@ She runs each command as a dry run, for real, and again, and then follows its ad
 3. `--dry-run` forecasts the same command with `--yes`, apart from readiness.
 4. Advice works, and loses no data. The last line names the next thing to do.
 5. Nothing that ran is worse off.
+6. A server's error on a read never adds a write, and never turns status 1 into 0. A failed read that
+   neither the plan nor the verdict depends on changes nothing.
+
+tests/features/undo/cli/test_failing_reads.py tests the sixth. The fifth has further stories, in which
+a database is deleted after its operator: `undo` must not let that operator finish the deletion.
 
 A seed decides the whole story. UNDO_MODEL_SEED and UNDO_MODEL_STEPS choose other seeds, and
 UNDO_MODEL_PLUGIN the commit whose plugin Alice uses.
@@ -20,40 +25,32 @@ from contextlib import ExitStack
 import pytest
 
 from tests.compatibility.released import unpack
-from tests.controlplane import waiting
-from tests.controlplane.api import OURS, path
-from tests.controlplane.objects import build_crd, manifest, unique_name
+from tests.controlplane.objects import unique_name
 from tests.demo.person import ShellUser
 from tests.e2e._accidents import AGENT, Accident
 from tests.e2e._applications import (
-    FLUX_GROUP,
-    READABLE_GROUP,
-    STORAGE_CLASS,
-    UNREADABLE_GROUP,
     Application,
-    is_cluster_scoped,
 )
-from tests.e2e._installing import DRIVER, install, playing_controllers
-from tests.e2e._recording import find_webhook_entry, recording_by_default
-from tests.e2e._stories import FEATURES, draw_story
-from tests.e2e._undo_facts import erase_entries
+from tests.e2e._finalizers import Operator, remove_finalizers, unrelated_stuck_crd
+from tests.e2e._installing import installed, recording_environment
+from tests.e2e._stories import FEATURES, OPERATOR_FEATURES, draw_operator_story, draw_story
+from tests.e2e._undo_facts import erase_entries, read_objects
 from tests.e2e._undo_laws import Oracle
 from tests.e2e._undo_output import UNDO, list_advice, list_rows
+from tests.e2e._undoing import run_listed_commands
 from tests.e2e._versions import Plugin
 
 FIXED_SEEDS = (191, 374, 708, 6670, 299, 1324, 2548, 19121)
 """Chosen so that no feature hides the effect of another."""
-NIGHTLY_SEEDS = FIXED_SEEDS[4:]
-"""The others take two minutes."""
+OPERATOR_SEEDS = (623, 203, 439, 346)
 MAX_ROUNDS = 3
 
 
-def choose_seeds():
+def choose_seeds(fixed, in_ci):
+    """Only the first `in_ci` seeds run in CI, since each takes half a minute or more."""
     if not os.environ.keys() & {"UNDO_MODEL_SEED", "UNDO_MODEL_STEPS"}:
-        return [
-            pytest.param(seed, marks=pytest.mark.nightly) if seed in NIGHTLY_SEEDS else seed
-            for seed in FIXED_SEEDS
-        ]
+        nightly = [pytest.param(seed, marks=pytest.mark.nightly) for seed in fixed[in_ci:]]
+        return [*fixed[:in_ci], *nightly]
     first = int(os.environ.get("UNDO_MODEL_SEED", "1"))
     return range(first, first + int(os.environ.get("UNDO_MODEL_STEPS", "1")))
 
@@ -151,32 +148,7 @@ class Recovery:
 
 @pytest.fixture(scope="module")
 def environment(cluster):
-    """A CRD holds each API group open, so that no story waits until the operator discovers it."""
-    api = cluster.api
-    rule = {"apiGroups": [READABLE_GROUP], "resources": ["*"], "verbs": ["get", "list"]}
-    labels = {f"{OURS}/aggregate-to-webhook": "true"}
-    reader = manifest("ClusterRole", "stories", labels=labels, rules=[rule])
-    storage = manifest("StorageClass", STORAGE_CLASS, api="storage.k8s.io/v1", provisioner=DRIVER)
-    definitions = (
-        build_crd("Anchor", READABLE_GROUP),
-        build_crd("Anchor", UNREADABLE_GROUP),
-        build_crd("HelmRelease", FLUX_GROUP, versions=("v2",)),
-    )
-    with ExitStack() as stack:
-        stack.enter_context(api.temporary(path("clusterroles"), reader))
-        stack.enter_context(api.temporary("/apis/storage.k8s.io/v1/storageclasses", storage))
-        for definition in definitions:
-            if not api.exists(path("customresourcedefinitions", definition["metadata"]["name"])):
-                stack.enter_context(api.temporary(path("customresourcedefinitions"), definition))
-        stack.enter_context(recording_by_default(cluster))
-        name = stack.enter_context(cluster.protected("recorded", required=1))
-        always = {"recordDeletions": "Always", "retainVolumes": "Always"}
-        api.patch(path("protectedenvironments", name), {"spec": always})
-        for group in (READABLE_GROUP, UNREADABLE_GROUP, FLUX_GROUP):
-            waiting.until(
-                lambda group=group: f"'{group}'" in str(find_webhook_entry(cluster)),
-                f"the operator was to discover {group}",
-            )
+    with recording_environment(cluster) as name:
         yield name
 
 
@@ -199,22 +171,20 @@ def alice(cluster, tmp_path_factory):
 def test_fixed_seeds_cover_every_feature():
     stories = [draw_story(random.Random(seed), seed) for seed in FIXED_SEEDS]
     assert FEATURES.difference(*stories) == set()
+    stories = [draw_operator_story(random.Random(seed)) for seed in OPERATOR_SEEDS]
+    assert OPERATOR_FEATURES.difference(*stories) == set()
 
 
-@pytest.mark.parametrize("seed", choose_seeds())
-def test_undo_obeys_the_five_laws(cluster, environment, machine, alice, tmp_path, seed):
+@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=4))
+def test_undo_obeys_the_laws(cluster, environment, machine, alice, tmp_path, seed):
     dice = random.Random(seed)
     story = draw_story(dice, seed)
     print(f"story {seed}: {', '.join(sorted(story))}")
     application = Application(dice, story, cluster.inside(environment))
     with ExitStack() as stack:
-        # Other tests must not meet its cluster-scoped objects, nor its rows in the list.
-        for namespace in (application.namespace, application.record_namespace):
-            stack.callback(erase_entries, cluster.api, namespace)
-        for url in filter(is_cluster_scoped, application.paths):
-            stack.callback(cluster.delete, "admin", url)
-        stack.enter_context(playing_controllers(cluster.api, application))
-        install(cluster, application, machine, tmp_path / "chart")
+        if "unrelated stuck crd" in story:
+            stack.enter_context(unrelated_stuck_crd(cluster.api))
+        stack.enter_context(installed(cluster, application, machine, tmp_path / "chart"))
         accident = Accident(cluster, application, machine)
         stack.enter_context(accident.cleanup)
         accident.happen()
@@ -222,3 +192,34 @@ def test_undo_obeys_the_five_laws(cluster, environment, machine, alice, tmp_path
         recovery.play()
     violations = recovery.oracle.violations
     assert not violations, "\n".join(violations)
+
+
+@pytest.mark.parametrize("seed", choose_seeds(OPERATOR_SEEDS, in_ci=1))
+def test_undo_never_finishes_the_destruction(cluster, environment, machine, alice, tmp_path, seed):
+    api = cluster.api
+    dice = random.Random(seed)
+    story = draw_operator_story(dice)
+    print(f"story {seed}: {', '.join(sorted(story))}")
+    application = Application(dice, story, cluster.inside(environment))
+    with ExitStack() as stack:
+        if "unrelated stuck crd" in story:
+            stack.enter_context(unrelated_stuck_crd(api))
+        stack.enter_context(installed(cluster, application, machine, tmp_path / "chart"))
+        operator = stack.enter_context(Operator(cluster, application).installed())
+        erase_entries(api, "")  # Otherwise `undo` would offer those of other tests.
+        operator.remove(machine if "two deleters" in story else "alice")
+        stuck = operator.strand_database("alice")
+
+        answers = run_listed_commands(alice, operator)
+        assert not operator.has_deleted_data
+        assert {(ran.code, ran.text.count("Still terminating")) for ran in answers} == {(1, 1)}
+
+        remove_finalizers(api, application.database)
+        api.wait_gone(stuck, timeout=120)
+        answers = run_listed_commands(alice, operator)
+        copied = {*application.paths, *operator.objects}
+        if {"crd", "unreadable kind"} <= story:
+            copied.remove(application.database)
+        else:
+            assert {ran.code for ran in answers} == {0}
+        assert read_objects(api, copied).keys() == copied
