@@ -26,6 +26,7 @@ _E2E = (
     "tests/e2e/",
     "docs/agents/ci.md",
     "docs/agents/preview-namespaces.md",
+    "docs/operations/stuck-deletion.md",
     "docs/security/permissions.md",
 )
 _ATTACKS = ("tests/jailbreak/",)
