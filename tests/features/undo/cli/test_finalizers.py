@@ -10,6 +10,7 @@ from countersign.kube.times import render_time
 from tests.features.undo.cli._deletions import PRUNE, attempt, delete
 from tests.features.undo.cli._history import FORBIDDEN, build
 from tests.features.undo.cli._operators import CRD, HELD, RULE, OperatorCluster, build_definition
+from tests.features.undo.history._recorded import COLLECTOR
 
 DEFINITION = "CustomResourceDefinition"
 CLUSTER_SCOPED = [DEFINITION, "ClusterRole", "ClusterRoleBinding", "ValidatingWebhookConfiguration"]
@@ -279,3 +280,13 @@ def test_every_lost_kind_is_named(cluster):
     changes = [delete(cluster, made, objects_lost=OBJECTS_UNREADABLE) for made in definitions]
     assert cluster.undo(*changes, privileged=True, dry_run=True) == 1
     assert ", ".join(names) in cluster.shown
+
+
+def test_dependents_return_although_the_stuck_deletion_ended_a_day_later(cluster):
+    ledger, owned = cluster.add_ledger("bank", **HELD)
+    cluster.uninstall()
+    cluster.time += timedelta(days=1)
+    for held in (ledger, build_definition()):
+        cluster.delete(held, by="")
+    delete(cluster, owned, COLLECTOR)
+    assert (cluster.undo(CRD, privileged=True), bool(cluster.read(owned))) == (0, True)

@@ -19,7 +19,7 @@ may wait for each. Nothing links these requests, so `undo` groups them by their 
 minutes", "near" and "nearby" mean within this time.
 """
 _CLOCK_SKEW: Final = timedelta(seconds=2)
-# An owner's finalizers delay the deletion of its dependents.
+# An operator deletes dependents within this time. Kubernetes may wait days for an owner's finalizers.
 _LONGEST_CASCADE: Final = timedelta(hours=1)
 _LONGEST_REQUEST: Final = timedelta(minutes=1)
 
@@ -44,7 +44,7 @@ def drop_second_copies(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
 def is_collected_with(dependent: HistoryEntry, owner: HistoryEntry) -> bool:
     """Whether the garbage collector, or somebody unknown, deleted an object after its owner.
 
-    That may be days later, if the owner is a namespace.
+    That may be days later, if finalizers held the owner.
     """
     is_later = dependent.at - owner.at > -_CLOCK_SKEW
     return is_later and owner.uid in dependent.owners and not dependent.author
@@ -89,8 +89,7 @@ class Cascades:
             cause = self.deletions.get(self._definitions.get(uid, uid))
             if cause is None or entry.at - cause.at <= earliest:
                 continue
-            may_take_days = is_by_kubernetes and uid == entry.namespace_uid
-            if may_take_days or entry.at - cause.at <= _LONGEST_CASCADE:
+            if is_by_kubernetes or entry.at - cause.at <= _LONGEST_CASCADE:
                 return cause
         return None
 
