@@ -18,6 +18,7 @@ SLOW_UNIT_TESTS = (
     "tests/browser/*",
     "tests/chart/test_alert_rules.py",
     "tests/compatibility/test_cluster_copies.py",
+    "tests/compatibility/test_incomplete_copies.py",
     "tests/compatibility/test_results.py",
     "tests/compatibility/test_stored_history.py",
     # The tests of our test tools.

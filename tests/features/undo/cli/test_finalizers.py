@@ -282,11 +282,13 @@ def test_every_lost_kind_is_named(cluster):
     assert ", ".join(names) in cluster.shown
 
 
-def test_dependents_return_although_the_stuck_deletion_ended_a_day_later(cluster):
+@pytest.mark.parametrize("was_there", [True, False])
+def test_old_dependents_return_although_the_deletion_ended_a_day_later(cluster, was_there):
     ledger, owned = cluster.add_ledger("bank", **HELD)
+    before = cluster.time
     cluster.uninstall()
     cluster.time += timedelta(days=1)
     for held in (ledger, build_definition()):
         cluster.delete(held, by="")
-    delete(cluster, owned, COLLECTOR)
-    assert (cluster.undo(CRD, privileged=True), bool(cluster.read(owned))) == (0, True)
+    delete(cluster, owned, COLLECTOR, created=before if was_there else cluster.time)
+    assert (cluster.undo(CRD, privileged=True), bool(cluster.read(owned))) == (0, was_there)

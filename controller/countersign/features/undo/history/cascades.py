@@ -89,7 +89,10 @@ class Cascades:
             cause = self.deletions.get(self._definitions.get(uid, uid))
             if cause is None or entry.at - cause.at <= earliest:
                 continue
-            if is_by_kubernetes or entry.at - cause.at <= _LONGEST_CASCADE:
+            # Anybody can create an object that names a deleted owner.
+            was_there = entry.created is not None and entry.created <= cause.at
+            may_take_days = is_by_kubernetes and (was_there or uid == entry.namespace_uid)
+            if may_take_days or entry.at - cause.at <= _LONGEST_CASCADE:
                 return cause
         return None
 

@@ -108,7 +108,7 @@ def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
     """Returns a finding that names up to `_MAX_OFFERED` objects, with a command for just those."""
     shown = sorted(entries, key=lambda entry: entry.place)[:_MAX_OFFERED]
     names = ", ".join(entry.place.display_name for entry in shown)
-    description = f"In the same minutes, these cluster-scoped objects were deleted too, and are still absent: {names}."
+    description = f"In the same minutes, these cluster-scoped objects were deleted too, and are absent or terminating: {names}."
     if len(entries) > len(shown):
         description += f" `{get_program_name()} undo` lists {len(entries) - len(shown)} more."
     changes = " ".join(entry.name for entry in shown)
