@@ -18,6 +18,7 @@ from tests.features.undo.cli._deletions import PRUNE, attempt, create, delete
 from tests.features.undo.cli._history import FORBIDDEN, build, build_helm_revision
 from tests.features.undo.cli._operators import HELD, OperatorCluster, annotate
 from tests.features.undo.cli._released import Cluster, replace_pvc_of_a_workload
+from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import KIRO
 
 TIMEOUT = "Error from server (InternalError): etcdserver: request timed out"
@@ -241,3 +242,25 @@ def test_pvc_is_not_replaced_under_a_workload_that_cannot_be_read(monkeypatch):
     cluster = Cluster(monkeypatch)
     failed = observe(cluster, lambda: replace_pvc_of_a_workload(cluster), "statefulsets")
     assert (failed.status, cluster.get_bound_pvcs()) == (1, {"data-0": "new-data-0"})
+
+
+def test_failed_read_during_the_wait_does_not_count_as_the_end_of_the_deletion(shop):
+    owner = create(shop, "owner", "Service")
+    owned = create(shop, "password", owner=owner)
+    attempt(shop, owner)
+    shop.update(owner, by="", metadata={"deletionTimestamp": render_time(shop.now())})
+    send = shop.send_raw_request
+
+    def fail_once(verb, path, document=None):
+        if "/services" not in path:
+            return send(verb, path, document)
+        shop.send_raw_request = send
+        shop.run_controllers = end_deletion
+        raise KubectlError(TIMEOUT, TIMEOUT)
+
+    def end_deletion():
+        delete(shop, owned, COLLECTOR)
+        shop.delete(owner, by="")
+
+    shop.run_controllers = lambda: setattr(shop, "send_raw_request", fail_once)
+    assert (shop.undo(**PRUNE), shop.calls) == (1, [])

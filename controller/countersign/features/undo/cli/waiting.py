@@ -24,7 +24,7 @@ from countersign.features.undo.cli.read.live import (
     try_reading_live_objects,
 )
 from countersign.features.undo.cli.read.operators import Operators
-from countersign.features.undo.cli.read.presence import select_present
+from countersign.features.undo.cli.read.presence import is_server_error, select_present
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -130,26 +130,34 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
 def wait_for_entries(
     context: Context, history: History, entries: Sequence[HistoryEntry]
 ) -> Mapping[ObjectLocation, str]:
-    """Returns the objects that stay terminating, or whose namespace does, each with the error."""
+    """Returns the objects that may still be terminating, or whose namespace may, each with why."""
     remains = {entry.uid for entry in entries}
+    errors: dict[str, str] = {}
 
     def list_remains() -> list[JsonObject]:
-        places = [entry.place for entry in entries if entry.uid in remains]
-        live = select_present(try_reading_live_objects(context.cluster, places)).values()
-        ending = [found for found in live if is_terminating(found) and get_uid(found) in remains]
+        awaited = [entry for entry in entries if entry.uid in remains]
+        live = try_reading_live_objects(context.cluster, (entry.place for entry in awaited))
+        for entry in awaited:
+            found = live[entry.place]
+            if is_server_error(found):
+                errors[entry.uid] = StepCause.READ_FAILED.of(found.error).text
+        terminating = filter(is_terminating, select_present(live).values())
+        ending = [document for document in terminating if get_uid(document) in remains]
         remains.intersection_update(map(get_uid, ending))
         return ending
 
     try:
         _wait_for_deletion(context, list_remains)
     except CountersignError as error:
-        scope = build_scope(entry.place.effective_namespace for entry in entries)
-        stuck = {}
-        for entry in (*entries, *history.list_entries(scope)):
-            if entry.uid in remains or entry.namespace_uid in remains:
-                stuck[entry.place] = str(error)
-        return stuck
-    return {}
+        errors |= dict.fromkeys(remains, str(error))
+    if not errors:
+        return {}
+    scope = build_scope(entry.place.effective_namespace for entry in entries)
+    unfinished = {}
+    for entry in (*entries, *history.list_entries(scope)):
+        if why := errors.get(entry.uid) or errors.get(entry.namespace_uid):
+            unfinished[entry.place] = why
+    return unfinished
 
 
 def wait_for_volume_records(context: Context, gone: Sequence[HistoryEntry]) -> None:
