@@ -46,8 +46,11 @@ _POLLS_BETWEEN_CHECKS: Final = 20  # ten seconds
 
 class DeletionStuckError(CountersignError):
     def __init__(self, held: Sequence[HeldObject]) -> None:
-        super().__init__("It is part of a deletion that finalizers hold.")
+        super().__init__()
         self.held = held
+
+    def __str__(self) -> str:
+        return "It is part of a deletion that finalizers hold."
 
 
 def _wait_for_deletion(
