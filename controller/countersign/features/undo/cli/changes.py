@@ -211,7 +211,7 @@ def _print_table(
     """Prints one line for each object. `rows` has each change, and whether it can be undone."""
     by_object: dict[str, list[tuple[RecordedChange, str]]] = {}
     for change, verdict in rows:
-        by_object.setdefault(change.entry.place.display_name, []).append((change, verdict))
+        by_object.setdefault(change.entry.place.key, []).append((change, verdict))
     terminal.print_table(
         ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
         [_format_table_row(group, now) for group in by_object.values()],

@@ -39,9 +39,7 @@ class UndoOptions(NamedTuple):
         kind, _, rest = name.partition("/")
         is_short = place.qualified_resource in self.short_names.get(kind.lower(), ())
         return (
-            name == place.display_name
-            or is_name_of_object(name, place)
-            or (is_short and rest == place.name)
+            name == place.key or is_name_of_object(name, place) or (is_short and rest == place.name)
         )
 
 

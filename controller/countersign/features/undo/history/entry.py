@@ -113,8 +113,13 @@ class ObjectLocation(NamedTuple):
         return f"{self.namespace}/{self.name}".lstrip("/")
 
     @property
+    def key(self) -> str:
+        """Identifies the object in any version of its API, as in `jobs.batch ops/migrate`."""
+        return f"{self.qualified_resource} {self.namespaced_name}"
+
+    @property
     def display_name(self) -> str:
-        return sanitize_line(f"{self.qualified_resource} {self.namespaced_name}")
+        return sanitize_line(self.key)
 
     @property
     def effective_namespace(self) -> str:

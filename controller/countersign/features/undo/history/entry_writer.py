@@ -139,7 +139,7 @@ class HistoryEntryWriter:
             _log.error(
                 "not kept: %s of %a by %a: HTTP status %d",
                 entry.operation,
-                entry.place.display_name,
+                entry.place.key,
                 entry.username,
                 error.status,
             )

@@ -67,7 +67,7 @@ def group_changes_by_object(changes: Iterable[RecordedChange]) -> list[list[Reco
     """Group the changes by object name, with the oldest first in each group."""
     found: dict[str, list[RecordedChange]] = {}
     for change in sorted(changes, key=lambda each: each.entry.at):
-        found.setdefault(change.entry.place.display_name, []).append(change)
+        found.setdefault(change.entry.place.key, []).append(change)
     return list(found.values())
 
 

@@ -122,7 +122,7 @@ class FollowUpDenier:
                     )
                 return await self._find_block_on_namespaced_deletion(request, blocks_by_namespace)
         except (CountersignError, TimeoutError) as error:
-            _log.warning("reading whose %a is failed: %s", place.display_name, error)
+            _log.warning("reading whose %a is failed: %s", place.key, error)
             # If the object cannot be read, assume that the agent did not create it. A request on a
             # node stays allowed, since the node may be unrelated to the restricted namespace.
             return blocks_by_namespace.get(request.namespace)

@@ -170,8 +170,8 @@ def _count_other_objects(
     history: History, deletions: Iterable[HistoryEntry], subject: ObjectLocation
 ) -> int:
     """Counts the objects besides `subject` that are left to restore, each name only once."""
-    names = {entry.place.display_name for entry in deletions if is_open(history, entry)}
-    return len(names - {subject.display_name})
+    names = {entry.place.key for entry in deletions if is_open(history, entry)}
+    return len(names - {subject.key})
 
 
 def _describe_object(place: ObjectLocation) -> str:

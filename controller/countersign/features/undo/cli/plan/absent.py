@@ -177,17 +177,17 @@ def check_needs(
     settled = set()
     for step in steps:
         if step.action is UndoAction.DELETE:
-            deleted.add(step.place.display_name)
+            deleted.add(step.place.key)
         elif step.writes or step.obstacles or (step.live and not is_terminating(step.live)):
-            settled.add(step.place.display_name)
-    needs = [need for need in needs if need.place.display_name not in settled]
+            settled.add(step.place.key)
+    needs = [need for need in needs if need.place.key not in settled]
     live = try_reading_live_objects(cluster, {need.place for need in needs})
     absent = []
     unreadable = {}
     present = []
     for need in needs:
         found = live[need.place]
-        if need.place.display_name in deleted or is_deleted(found):
+        if need.place.key in deleted or is_deleted(found):
             absent.append(need)
         elif isinstance(found, Unreadable):
             unreadable[need] = found

@@ -68,7 +68,7 @@ class Application:
     def __init__(
         self, steps: Sequence[UndoStep], absent: Collection[ObjectLocation], kinds: Kinds
     ) -> None:
-        self._absent = {place.display_name for place in absent}
+        self._absent = {place.key for place in absent}
         self._deletions = {step.deletions[-1].entry.uid: step.deletions[-1].entry for step in steps}
         self._by_name: dict[str, list[UndoStep]] = {}
         self._by_release: defaultdict[str, list[UndoStep]] = defaultdict(list)
@@ -79,7 +79,7 @@ class Application:
         ]
         for step in steps:
             document = get_resulting_object(step)
-            self._by_name[step.place.display_name] = [step]
+            self._by_name[step.place.key] = [step]
             if step.release.startswith(f"{step.place.namespace}/"):
                 self._by_release[step.release].append(step)
             for name in _list_needed_names(step, document, kinds):
@@ -104,15 +104,15 @@ class Application:
     def _list_ties(self, place: ObjectLocation, document: JsonObject) -> Iterator[_Tie]:
         members = self._by_release[get_annotated_release(document)]
         # Its release must be restored too, unless that has survived and lacks the object.
-        if place.display_name not in self._absent:
+        if place.key not in self._absent:
             members = [step for step in members if step.revision]
         yield _Tie(members, StepCause.IN_RELEASE, needs_same_requester=False)
         for callback in list_callbacks(place, document):
-            services = self._by_name.get(callback.service.display_name, ())
+            services = self._by_name.get(callback.service.key, ())
             yield _Tie(services, StepCause.CALLS, needs_same_requester=False)
         for account in _list_bound_accounts(place, document):
             yield _Tie(self._by_name.get(account, ()), StepCause.BINDS, needs_same_requester=True)
-        users = self._by_need[place.display_name]
+        users = self._by_need[place.key]
         if place.qualified_resource == DEFINITIONS:
             users = [*users, *self._by_operated_group[place.name.partition(".")[2]]]
         elif place.qualified_resource == _CLUSTER_ROLES:
@@ -184,7 +184,7 @@ def _list_needed_names(step: UndoStep, document: JsonObject, kinds: Kinds) -> It
     """Yields the display names of the object's role, classes and CRD."""
     for need in list_needs(step, kinds):
         if need.relation in (Relation.PODS, Relation.ROLE):
-            yield need.place.display_name
+            yield need.place.key
     for field, resource in _CLASS_FIELDS.items():
         if name := get_string(document, "spec", field):
             yield f"{resource} {name}"

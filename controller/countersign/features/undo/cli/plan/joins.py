@@ -67,7 +67,7 @@ def join_objects(context: Context, selection: Selection) -> Draft:
     inside = set(takewhile(lambda name: reasons[name] is not JoinReason.IN_APPLICATION, reasons))
     steps = []
     for step in draft.steps:
-        name = step.place.display_name
+        name = step.place.key
         is_inside = name in inside or reasons[name] is JoinReason.NAMESPACE_OF_DISK
         steps.append(step._replace(reason=reasons[name], is_from_outside=not is_inside))
     return draft._replace(steps=steps)
@@ -83,5 +83,5 @@ def _apply_joins(
         if join.timing is _Timing.BEFORE_STEPS:
             places = [change.entry.place for change in draft.changes if change.selected]
         for place in places:
-            reasons.setdefault(place.display_name, join.reason)
+            reasons.setdefault(place.key, join.reason)
     return draft

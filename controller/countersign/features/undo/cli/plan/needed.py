@@ -73,11 +73,11 @@ def _select_restored(draft: Draft, needs: Sequence[Need]) -> list[Need]:
     namespaces = {need.place.effective_namespace for need in needs}
     scope = build_scope(filter(draft.history.covers_namespace, namespaces))
     restored = {
-        entry.place.display_name
+        entry.place.key
         for entry in draft.history.list_entries(scope)
         if entry.operation == CREATE and entry.undo_run
     }
-    return [need for need in needs if need.place.display_name in restored]
+    return [need for need in needs if need.place.key in restored]
 
 
 def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -> Draft:

@@ -27,7 +27,7 @@ class NeededCopies:
         self._by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
         self._slices: list[HistoryEntry] = []
         for entry in self.cascades.deletions.values():
-            self._by_object[entry.place.display_name].append(entry)
+            self._by_object[entry.place.key].append(entry)
             if entry.place.qualified_resource == SLICES.qualified_resource:
                 self._slices.append(entry)
 
@@ -45,7 +45,7 @@ class NeededCopies:
         nearest: dict[str, HistoryEntry] = {}
         for entry in sorted(self._list_deletions(need), key=measure_distance):
             if measure_distance(entry) <= LONGEST_PRUNE:
-                nearest.setdefault(entry.place.display_name, entry)
+                nearest.setdefault(entry.place.key, entry)
         return list(nearest.values())
 
     def is_part_of(self, deletion: HistoryEntry, release: str) -> bool:
@@ -56,7 +56,7 @@ class NeededCopies:
     def _list_deletions(self, need: Need) -> list[HistoryEntry]:
         if need.relation is Relation.ENDPOINTS:
             self._index_slices()
-        deletions = self._by_object[need.place.display_name]
+        deletions = self._by_object[need.place.key]
         return [entry for entry in deletions if need.uid in ("", entry.uid)]
 
     def _index_slices(self) -> None:
@@ -64,5 +64,5 @@ class NeededCopies:
         for change in self._reader.load_bodies(self._history, self._slices):
             service = get_sliced_service(get_mapping(change.body, "object"))
             endpoints = change.entry.place._replace(group="", resource="endpoints", name=service)
-            self._by_object[endpoints.display_name].append(change.entry)
+            self._by_object[endpoints.key].append(change.entry)
         self._slices = []

@@ -238,8 +238,8 @@ def list_needs_of_members(
     Raises ReleaseTooLargeError.
     """
     listed = dict(locate_manifest(place, revision, kinds))
-    names = {needed.display_name for needed in listed}
-    member = next((member for member in members if member.display_name in names), None)
+    names = {needed.key for needed in listed}
+    member = next((member for member in members if member.key in names), None)
     if member is None:
         return []
     return [

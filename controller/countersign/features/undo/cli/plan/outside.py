@@ -30,9 +30,9 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
         return draft
     history = context.reader.widen(draft.history, build_scope([CLUSTER_SCOPE]))
     draft = draft._replace(history=history)
-    planned = {step.place.display_name for step in draft.steps}
+    planned = {step.place.key for step in draft.steps}
     nearby = list_cluster_deletions_near(history, [step.deletions[-1].entry for step in restored])
-    candidates = [entry for entry in nearby if entry.place.display_name not in planned]
+    candidates = [entry for entry in nearby if entry.place.key not in planned]
     if not candidates:
         return draft
     application = Application(restored, draft.needed, ServedKinds(context.cluster))
@@ -72,11 +72,11 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
     for cause in causes:
         for entry in cascades.expand([cause]):
             notes[entry.place] = StepCause.WENT_WITH.of(cause.place.display_name)
-    planned = {step.place.display_name for step in draft.steps}
+    planned = {step.place.key for step in draft.steps}
     changes = [
         change
         for change in load_cascades(context.reader, history, cascades, causes)
-        if change.entry.place.display_name not in planned
+        if change.entry.place.key not in planned
     ]
     joined = [
         step._replace(notes=[notes[step.place], *step.notes])

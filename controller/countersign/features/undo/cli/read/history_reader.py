@@ -168,11 +168,9 @@ class HistoryReader:
         Only `entries` are marked as selected. The others show which of them were really stored.
         """
         names = {entry.name for entry in entries}
-        objects = {entry.place.display_name for entry in entries if entry.operation != CONNECT}
+        objects = {entry.place.key for entry in entries if entry.operation != CONNECT}
         related = [
-            entry
-            for entry in evidence
-            if entry.operation != CONNECT and entry.place.display_name in objects
+            entry for entry in evidence if entry.operation != CONNECT and entry.place.key in objects
         ]
         changes = []
         for change in self.load_bodies(history, related):

@@ -155,7 +155,7 @@ def find_created_objects_to_keep(
             approved |= record.scope.uids
     by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in sorted(entries, key=lambda entry: entry.at):
-        by_object[entry.place.display_name].append(entry)
+        by_object[entry.place.key].append(entry)
     kept = set()
     for creation, *later in by_object.values():
         if creation.operation != CREATE:

@@ -124,10 +124,8 @@ def _compare_inventory(
             is_failure=True,
         )
         return
-    planned = {step.place.display_name for step in plan.steps}
-    places = [
-        place for place in listed if place.display_name not in planned and _lasts(context, place)
-    ]
+    planned = {step.place.key for step in plan.steps}
+    places = [place for place in listed if place.key not in planned and _lasts(context, place)]
     namespaces = {place.effective_namespace for place in places}
     history = context.reader.widen(plan.history, build_scope(namespaces))
     nearby = _list_deletions_near(history, namespaces, deletion.at)
@@ -139,8 +137,8 @@ def _compare_inventory(
         description = (
             f"Missing, or created again without its data: {names}, which {owner} had deployed."
         )
-        lost_names = {place.display_name for place in lost}
-        copies = [entry for entry in nearby if entry.place.display_name in lost_names]
+        lost_names = {place.key for place in lost}
+        copies = [entry for entry in nearby if entry.place.key in lost_names]
         remedy = _advise(copies, deletion)
         yield UndoFinding(names, FindingCause.UNDEPLOYED, description, remedy, is_failure=True)
 
@@ -195,7 +193,7 @@ def _select_lost(
 ) -> list[ObjectLocation]:
     """Returns the absent objects, and the PVCs and namespaces whose names new, empty ones have."""
     present = select_present(live)
-    restored = {entry.place.display_name for entry in nearby if entry.name in history.undone}
+    restored = {entry.place.key for entry in nearby if entry.name in history.undone}
     claims = [present[place] for place in present if place.qualified_resource == CLAIMS]
     volumes = read_volumes(context.cluster, map(get_volume_name, claims))
     lost = []
@@ -204,7 +202,7 @@ def _select_lost(
             lost.append(place)
         elif isinstance(found, Present) and place.qualified_resource in (CLAIMS, "namespaces"):
             holder = volumes.get(get_volume_name(found.document), found.document)
-            if not (place.display_name in restored or _existed_at(holder, deleted_at)):
+            if not (place.key in restored or _existed_at(holder, deleted_at)):
                 lost.append(place)
     return lost
 

@@ -126,7 +126,7 @@ def _has_complete_record(plan: Plan, place: ObjectLocation) -> bool:
     The contents of a namespace whose deletion was approved wait until they are recorded.
     """
     entries = plan.history.list_entries(build_scope([place.effective_namespace]))
-    if any(entry.place.display_name == place.display_name for entry in entries):
+    if any(entry.place.key == place.key for entry in entries):
         return False
     # The API server deletes a Service's Endpoints without admission.
     return place.namespace in plan.fully_recorded and place.resource != "endpoints"
@@ -135,8 +135,8 @@ def _has_complete_record(plan: Plan, place: ObjectLocation) -> bool:
 def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[Need, str]:
     """The plan's history covers what was absent while planning, and not what has gone since."""
     remedies = dict.fromkeys(needs, _LOOK_AGAIN)
-    searched = {place.display_name for place in plan.searched}
-    covered = [need for need in needs if need.place.display_name in searched]
+    searched = {place.key for place in plan.searched}
+    covered = [need for need in needs if need.place.key in searched]
     copies = NeededCopies(context, plan.history, covered)
     for need in covered:
         remedies[need] = _FROM_MANIFESTS
