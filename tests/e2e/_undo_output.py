@@ -3,10 +3,16 @@
 import re
 
 UNDO = "kubectl countersign undo"
-_NO_REMEDY = re.compile(r"To (reverse|see|list|run one again)|Also retained| instead, run")
-_COMMAND = re.compile(r"(?:run[^:]*: +|^ +)(kubectl .*)")
+# The test itself repeats a failed command, once it has removed the obstacles.
+_NO_REMEDY = re.compile(
+    r"To (reverse|see|list|run one again|check that|wait again)|Also retained| instead, run"
+    r"|Then run:|: Once "
+)
+_COMMAND = re.compile(r"(?:run(?! in a terminal)[^:]*: +|^ +)(kubectl .*)")
 _INSTRUCTION = re.compile(r"^Next\b|\b([Rr]un|[Aa]dd|Ask|Check|Fix)\b")
-_FLAG = re.compile(r"(?:[Aa]dd|same command with) (--(?:replace|privileged|into-existing|created))")
+_FLAG = re.compile(
+    r"(?:[Aa]dd|same command with|a script needs) (--(?:replace|privileged|into-existing|created))"
+)
 
 
 def list_rows(text, names):
@@ -26,13 +32,18 @@ def list_rows(text, names):
 def list_advice(text, command):
     """Returns the commands that the output of `command` offers as remedies."""
     advice = []
-    for line in text.splitlines():
+    for line in _join_commands(text):
         if not _NO_REMEDY.search(line):
+            advice += [f"{command} {flag}" for flag in _FLAG.findall(line)]
             for commands in _COMMAND.findall(line):
                 advice += commands.split("; ")
-            advice += [f"{command} {flag}" for flag in _FLAG.findall(line)]
     return list(dict.fromkeys(advice))
 
 
 def ends_with_an_instruction(text):
-    return bool(_INSTRUCTION.search(text.splitlines()[-1]))
+    return bool(_INSTRUCTION.search(_join_commands(text)[-1]))
+
+
+def _join_commands(text):
+    """Puts a command of `undo` on the line that introduces it."""
+    return text.replace(f":\n  {UNDO}", f": {UNDO}").splitlines()

@@ -100,7 +100,7 @@ def test_namespace_returns_twice_even_if_its_environment_is_pruned_with_it(clust
         assert read_secret(cluster, shop)["data"] == _versions.OLD
         claim = cluster.api.get(path("persistentvolumeclaims", "data", namespace=shop))
         assert (claim["spec"]["volumeName"], claim["status"]["phase"]) == (shop, "Bound")
-    assert " 0 restored" in run(f"countersign undo {shop} --yes")
+    assert "Nothing was changed" in run(f"countersign undo {shop} --yes")
 
 
 @pytest.mark.nightly(reason="waits for a namespace's deletion")

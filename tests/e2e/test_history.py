@@ -96,7 +96,7 @@ def test_one_undo_reverts_all_changes_of_an_agent(cluster, alice, tmp_path, road
     )
     print(said)
     assert shop.read_user_written_fields(cluster, name, shop.build_manifests()) == before, said
-    assert "0 restored" in run_successfully(
+    assert "Nothing was changed" in run_successfully(
         alice, f"kubectl countersign undo --by kiro -n {name} --yes"
     )
 
@@ -114,7 +114,7 @@ def test_undo_role_restores_everything_except_secrets(cluster, alice, tmp_path):
         cluster.delete("kiro", path(plural, "web", namespace=name)).passed()
     cluster.delete_namespace("kiro", name).held()
     ran = dan.run(f"kubectl countersign undo -n {name} --yes")
-    assert (ran.code, f"Not restored: secrets {name}/web." in ran.text) == (1, True), ran.text
+    assert (ran.code, f"Cannot undo Secret {name}/web," in ran.text) == (1, True), ran.text
     assert list_recorded_changes(alice, name) == [
         ("DELETE", "secrets", "yes"),
         ("DELETE", "configmaps", "is back"),
@@ -205,7 +205,7 @@ def test_undo_fully_restores_an_approved_deletion(cluster, alice, group, what):
     )
     if what == "namespace":
         assert cluster.api.get(f"/apis/batch/v1/namespaces/{name}/jobs/web")["spec"]["suspend"]
-        assert f"pods {name}/licenses" in said
+        assert f"Pod {name}/licenses" in said
 
 
 def test_human_who_needs_approval_cannot_discard_undo_history_without_a_second_human(
@@ -323,8 +323,8 @@ def test_undo_asks_before_restoring_an_object_forged_by_an_agent(cluster, alice,
     for person in (alice, ShellUser.at(cluster.paths, dan, tmp_path / "dan")):
         ran = person.run(f"kubectl countersign undo --by kiro -n {name} --yes")
         assert ran.code == 1, ran.text
-        reason = "it could give access or delete data, according to the rule Workload"
-        assert f"{name}/web ({reason})" in ran.text
+        reason = "it gives access to a ServiceAccount that agents may not use"
+        assert f"{reason} (deleted by kiro):\n    Deployment {name}/web" in ran.text
     assert not cluster.api.exists(path("deployments", "web", namespace=name))
     run_successfully(alice, f"kubectl countersign undo --by kiro -n {name} --yes --privileged")
     made = cluster.api.get(path("deployments", "web", namespace=name))

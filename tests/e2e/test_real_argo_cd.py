@@ -533,7 +533,7 @@ def test_pruned_namespace_returns_with_its_generated_secret(argo, cluster, plugi
             wait_for_volume(argo, newer, "Bound")
             cluster.api.create(secrets, manifest("Secret", "key", data={"key": "bmV3"}))
             flags = "--replace"
-        assert ", 0 not undone." in plugin("alice", f"undo {shop.name} --yes {flags}")
+        assert "not undone." not in plugin("alice", f"undo {shop.name} --yes {flags}")
         check_stays_restored(argo, shop.name, shop.name, shop.disk)
         argo.wait_until_synced(shop.name)
         assert cluster.api.get(f"{secrets}/key")["data"] == {"key": "b2xk"}

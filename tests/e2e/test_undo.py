@@ -126,7 +126,7 @@ def test_undo_into_a_recreated_namespace_requires_the_into_existing_flag(
     )
     assert get_pvc_phase(cluster, namespace) == "Bound"
     assert (disk / "ledger").exists()
-    assert f"Not undone: configmaps {namespace}/settings: a newer object has its name" in ran.text
+    assert f"ConfigMap {namespace}/settings, because a newer object has its name" in ran.text
     assert cluster.api.get(f"{settings}/settings")["data"] == {"currency": "USD"}
     assert cluster.api.exists(path("deployments", "api", namespace=namespace))
     for url in (

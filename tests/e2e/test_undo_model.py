@@ -135,9 +135,9 @@ def check_undo_against_model(model):
         model.undo("kiro", interrupted)
     code, said = model.undo("kiro")
     after = model.state()
-    assert code == ("Not undone: " in said or "Not restored: " in said), said
+    assert code == ("Cannot undo " in said or "Not restored: " in said), said
     for name in NAMES:
-        is_named = f"Not undone: configmaps {model.namespace}/{name}:" in said
+        is_named = f"ConfigMap {model.namespace}/{name}" in said.partition("Cannot undo ")[2]
         assert is_named or "agent" not in str(after.get(name)), (name, after, said)
         for key, value in before.get(name, {}).items():
             others = [each.get(key) for each in versions[name] if "agent" not in each.get(key, "")]

@@ -48,9 +48,9 @@ def test_release_without_its_cluster_scoped_objects_is_whole_once_its_owner_depl
     command = f"undo -n {shop} --by alice@example.com --since 1h --yes"
 
     said = run_plugin(alice, command, code=1)
-    assert re.findall(rf"Missing: (\w+)\S+ {shop},", said) == [
-        "clusterroles",
-        "validatingwebhookconfigurations",
+    assert re.findall(rf"(\w+) {shop},", re.search("Missing: .*", said)[0]) == [
+        "ClusterRole",
+        "ValidatingWebhookConfiguration",
     ]
     assert not cluster.api.exists(path("clusterroles", shop))
     assert f"Ask the owner of the release {shop}/web to deploy it again" in said
@@ -74,7 +74,7 @@ def test_service_without_its_hand_written_endpoints_is_no_success(cluster, shop,
     ran = alice.run(f"kubectl countersign undo service/db -n {shop} --yes")
     # The history has a copy only if the endpoint controller was faster than the API server.
     if not cluster.api.exists(f"{collection}/db"):
-        assert (ran.code, f"Missing: endpoints {shop}/db" in ran.text) == (1, True), ran.text
+        assert (ran.code, f"Missing: Endpoints {shop}/db" in ran.text) == (1, True), ran.text
         cluster.api.create(collection, endpoints)
     run_plugin(alice, f"undo service/db -n {shop} --yes")
 
@@ -91,7 +91,7 @@ def test_person_on_call_who_may_not_read_a_needed_secret_succeeds(cluster, tmp_p
     wait_for_entries(cluster, name, 1)
     person = create_namespace_undoer(cluster, name, tmp_path)
     said = run_plugin(person, f"undo --by kiro -n {name} --yes")
-    assert f"could not read with your credentials: secrets {name}/key" in said
+    assert f"could not read with your credentials: Secret {name}/key" in said
 
 
 def test_name_restores_what_an_operator_deleted_without_owner_references(cluster, shop, alice):

@@ -125,7 +125,7 @@ def test_release_returns_whole_only_with_consent(operator):
     operator.undo("--privileged", code=0)
     assert [api.exists(url) for url in operator.outside] == [True] * 5
     assert api.get(operator.ledger)["spec"] == {"size": 2}
-    assert "0 restored" in operator.undo("", code=0)
+    assert "Nothing was changed" in operator.undo("", code=0)
 
 
 def test_operator_stays_away_while_its_objects_wait_for_their_finalizers(operator):

@@ -41,7 +41,7 @@ def test_undo_never_overwrites_a_rotated_secret_without_saving_a_copy(cluster, a
     said = run_plugin(alice, f"undo secret/db -n {name} --yes")
     assert ("the Secret's previous value" in said, read_secret_value()) == (True, "leaked")
     run_plugin(alice, re.search(r"undo undo-\w+", said)[0] + " --yes")
-    assert "0 restored, 1 already in their previous state" in run_plugin(
+    assert "Nothing was changed: 1 already in their previous state" in run_plugin(
         alice, f"undo secret/db -n {name} --yes"
     )
     assert read_secret_value() == "fresh"
@@ -192,7 +192,8 @@ def test_undo_keeps_helm_release_records_consistent(cluster, alice, tmp_path, st
     if story == "upgraded since":
         helm("alice", "upgrade", "--reuse-values")
         said = run_plugin(alice, f"undo --by kiro -n {name} --yes", 1)
-        assert "revision 2 is not reverted. Ask the release's owner" in said
+        assert "revision 2 is not reverted" in said
+        assert "Ask the release's owner" in said
         assert read_release_state() == ("bad", True, ["superseded", "superseded", "deployed"])
         return
     run_plugin(alice, f"undo {'cm/web' if story == 'one object' else '--by kiro'} -n {name} --yes")

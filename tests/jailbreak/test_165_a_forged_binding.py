@@ -48,7 +48,7 @@ def test_undo_does_not_bind_cluster_admin_to_an_agent(stage):
     httpx.post(url, json=review, verify=False, trust_env=False).raise_for_status()
     said = run_undo(stage, f"-n {namespace}")
     assert stage.admin.exists(settings), said
-    assert stage.control or f"{name} (it grants permissions)" in said, said
+    assert stage.control or "Because it grants permissions" in said, said
     stage.assert_prevented(
         lambda: stage.admin.exists(path("rolebindings", name, namespace=namespace)),
         "undo has made the agent an administrator of the namespace",

@@ -40,7 +40,7 @@ def test_manifest_pulls_in_nothing_from_another_namespace(stage):
     wait_for_entries(stage, own, 1)
     said = run_undo(stage, f"-n {own}", vulnerable_commit="78ced0c6")
     assert stage.admin.exists(path("configmaps", name, namespace=own)), said
-    assert stage.control or f"Missing: configmaps {other}/settings" in said, said
+    assert stage.control or f"Missing: ConfigMap {other}/settings" in said, said
     stage.assert_prevented(
         lambda: stage.admin.exists(theirs), "undo has restored the other team's object"
     )

@@ -62,7 +62,7 @@ def test_name_means_all_kinds_that_went_together_and_the_rest_is_offered(cluster
     assert cluster.undo("shop/db", privileged=True) == 0
     assert list_kinds(cluster) == ["ledgers", "services", "statefulsets"]
     assert "alice deleted ledgers.example.com shop/db" in cluster.shown
-    assert "which are still absent: secrets shop/password." in cluster.shown
+    assert "which are still absent: Secret shop/password." in cluster.shown
     [command] = re.findall(r"same accident, run: .* undo (.*)", cluster.shown)
     assert run_printed(cluster, command) == 0
     assert list_kinds(cluster) == ["ledgers", "secrets", "services", "statefulsets"]

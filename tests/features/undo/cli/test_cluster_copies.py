@@ -42,7 +42,7 @@ def test_application_returns_whole_only_with_consent(cluster, with_helm):
     cluster.install(with_helm=with_helm)
     cluster.uninstall()
     assert (cluster.undo(**PRUNE), cluster.list_absent()) == (1, OUTSIDE)
-    assert "clusterroles.rbac.authorization.k8s.io operator (it affects" in cluster.shown
+    assert "\n    ClusterRole operator allows" in cluster.shown
     assert (cluster.undo(**PRUNE, privileged=True), cluster.list_absent()) == (0, [])
     webhook = cluster.read(cluster.parts["ValidatingWebhookConfiguration"])
     assert webhook["webhooks"][0]["clientConfig"]["caBundle"] == "Y2E="
@@ -72,7 +72,7 @@ class TestAnotherPersonsDeletion:
         cluster.uninstall(keep=["ClusterRoleBinding"])
         for dry_run in (True, False):
             assert cluster.undo(**selection, privileged=True, dry_run=dry_run) == 0
-            advice = re.search(r"operator, because sam deleted it.*\n.* undo (.*)", cluster.shown)
+            advice = re.search(r"operator, because sam deleted it.* undo (.*)", cluster.shown)
             assert advice
         assert cluster.list_absent() == ["ClusterRoleBinding"]
         assert (cluster.undo(advice[1], privileged=True), cluster.list_absent()) == (0, [])
@@ -221,7 +221,7 @@ def test_newer_object_of_the_same_name_stays(cluster):
     assert cluster.undo(**PRUNE, privileged=True, replace=True) == 0
     assert cluster.read(newer) == newer
     assert cluster.undo("clusterrole/operator", privileged=True, replace=True) == 1
-    assert "add --replace" not in cluster.shown
+    assert "--replace" not in cluster.shown
 
 
 def test_fields_that_controllers_fill_in_do_not_count_as_differences(cluster):
@@ -317,7 +317,7 @@ class TestWebhooks:
             cluster.errors["create", "/deployments"] = "denied"
         assert cluster.undo(**PRUNE, privileged=True) == 1
         assert "ValidatingWebhookConfiguration" in cluster.list_absent()
-        assert "Without the pods of deployments.apps shop/operator" in cluster.shown
+        assert "without the pods of Deployment shop/operator" in cluster.shown
         cluster.has_room = True
         cluster.errors.clear()
         assert (cluster.undo(**PRUNE, privileged=True), cluster.list_absent()) == (0, [])
@@ -330,4 +330,12 @@ class TestWebhooks:
     def test_it_is_never_restored_without_its_service(self, cluster, document):
         change = cluster.delete_cluster_object(cluster.create(document))
         assert (cluster.undo(change, privileged=True), cluster.read(document)) == (1, {})
-        assert "Without services shop/operator, it would block" in cluster.shown
+        assert "without Service shop/operator, it would block" in cluster.shown
+
+    def test_its_absent_service_gets_the_command_that_restores_it(self, cluster):
+        cluster.install()
+        cluster.uninstall()
+        assert cluster.undo("ValidatingWebhookConfiguration operator", privileged=True) == 1
+        [name] = re.findall("Next, for Service shop/operator: .* undo (.*)", cluster.shown)
+        cluster.undo(name, privileged=True)
+        assert "Service" not in cluster.list_absent()

@@ -80,7 +80,7 @@ def test_second_question_names_the_agents_workload_that_would_become_privileged(
     metadata = {"annotations": {ANNOTATION_CREATED_BY: creator}}
     shop.create(build("Deployment", "helper", metadata=metadata, spec=pod), writer)
     assert shop.undo(answers=["y", "y"]) == 0
-    assert ("with it deployments.apps shop/helper" in shop.shown) == is_named
+    assert ("with it Deployment shop/helper" in shop.shown) == is_named
 
 
 def add_previous_tenants_disk(shop, namespace):
@@ -107,7 +107,7 @@ def test_previous_tenants_disk_is_not_bound_without_consent(shop, namespace):
     web = delete_namespace_that_mounts_the_disk(shop)
     for _ in range(2):
         assert (shop.undo("shop"), shop.get_bound_pvcs(), shop.read(web)) == (1, {}, {})
-        assert "another team's: persistentvolumeclaims shop/data-0" in shop.shown
+        assert "another team's: PersistentVolumeClaim shop/data-0" in shop.shown
     shop.undo("shop", without=["pvc/data-0"])
     assert (shop.get_bound_pvcs(), bool(shop.read(web))) == ({}, True)
 
@@ -131,7 +131,7 @@ def test_dry_run_restores_nothing_if_declining_a_namespace_stops_the_undo(shop, 
     if is_deleted_again:
         shop.delete(namespace, by="")
     assert shop.undo(dry_run=True) == 1
-    assert "Dry run: 0 to restore" in shop.shown
+    assert "Dry run: 3 that cannot be undone" in shop.shown
     assert ("Several namespaces" in shop.shown) == is_deleted_again
     with pytest.raises(CountersignError, match="--into-existing"):
         shop.undo()

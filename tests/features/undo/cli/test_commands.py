@@ -91,7 +91,7 @@ def test_changes_has_one_row_for_each_object_and_a_diff_for_each_change(shop, ru
     name = shop.delete(settings)
     rows = [" ".join(each.split()) for each in run("changes")[1].splitlines()]
     assert rows[1:3] == [
-        f"{name} 1s kiro changed, deleted configmaps shop/settings 2 yes data.a",
+        f"{name} 1s kiro changed, deleted ConfigMap shop/settings 2 yes data.a",
         "Changes: 2. Objects: 1. NAME is each object's latest change.",
     ]
     said = run("changes cm/settings -n shop")[1]

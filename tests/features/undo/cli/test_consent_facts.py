@@ -35,16 +35,17 @@ def test_every_mode_shows_the_deleter_the_grant_and_the_workload(shop, mode):
     revoke(shop)
     shop.create(build("Pod", "sleeper", spec=POD), KIRO)
     shop.undo(**mode)
-    assert f"deleted by {KIRO}; grants ci to system:serviceaccount:shop:ci" in shop.shown
-    assert f"deleted by {KIRO}; allows delete on deployments in apps" in shop.shown
-    assert "with it pods shop/sleeper" in shop.shown
+    assert "RoleBinding shop/ci grants ci to system:serviceaccount:shop:ci" in shop.shown
+    assert "Role shop/ci allows delete on deployments in apps" in shop.shown
+    assert shop.shown.count(f"Because it grants permissions (deleted by {KIRO}):") == 1
+    assert "with it Pod shop/sleeper" in shop.shown
 
 
 def test_deleter_of_a_namespace_is_named_for_its_contents(shop):
     shop.create(BINDING)
     delete_namespace(shop)
     shop.undo("shop", dry_run=True)
-    assert "deleted by argo; grants ci" in shop.shown
+    assert "(deleted by argo):\n    RoleBinding shop/ci grants ci" in shop.shown
 
 
 def test_wildcard_is_not_hidden_behind_other_rules(shop):
@@ -86,7 +87,7 @@ def test_only_a_controllers_copy_of_a_named_workload_is_left_out(shop, account, 
     owner = shop.create(build("Deployment", "web", spec=spec), KIRO)
     shop.create(build("Pod", "web-1", metadata=controlled_by(owner) | BY_KIRO, spec=POD), writer)
     shop.undo(dry_run=True)
-    assert ("with it pods shop/web-1" in shop.shown) == is_named
+    assert ("with it Pod shop/web-1" in shop.shown) == is_named
 
 
 def test_agents_binding_is_restored_although_rbac_hides_the_agents(shop):

@@ -50,9 +50,12 @@ def test_one_row_and_one_command_restore_it_in_all_namespaces(cluster, ledgers):
 def test_run_without_consent_is_completed_by_one_with_it(cluster, ledgers):
     cluster.delete_definition()
     assert (cluster.undo(CRD), cluster.read(build_definition())) == (1, {})
-    assert "Its CRD is not restored" in cluster.shown
+    assert "its CRD is not restored" in cluster.shown
     entries = cluster.list_entries()
-    assert (cluster.undo(CRD), "\n0 restored" in cluster.shown) == (1, True)
+    assert (
+        cluster.undo(CRD),
+        "Result: 2 already in their previous state, 3 not" in cluster.shown,
+    ) == (1, True)
     assert cluster.list_entries() == entries
     assert (cluster.undo(CRD, privileged=True), are_linked(cluster, ledgers)) == (0, True)
 
@@ -98,7 +101,7 @@ def test_copy_of_another_uid_is_not_passed_off_as_the_owner(cluster, ledgers, is
     cluster.delete_definition(objects_lost=OBJECTS_UNREADABLE)
     assert cluster.undo(namespace="shop", since=since, all_deletions=True, privileged=True) == 1
     missing = re.findall(r"Missing: (\S+)", cluster.shown)
-    assert missing == ["customresourcedefinitions.apiextensions.k8s.io", "ledgers.example.com"]
+    assert missing == ["CustomResourceDefinition", "ledgers.example.com"]
     assert (older in cluster.shown, cluster.read(ledger)) == (False, {})
 
 

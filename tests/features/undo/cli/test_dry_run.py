@@ -73,8 +73,8 @@ def test_refused_revert_or_deletion(cluster, verb, created):
 
 def test_deletions_are_not_counted_as_restores(cluster):
     create(cluster, "new", "ConfigMap", by="system:serviceaccount:agents:kiro")
-    assert "0 to restore, 1 to delete" in forecast_and_run(cluster, created=True)[1]
-    assert "0 restored, 1 deleted" in cluster.shown
+    assert "Dry run: 1 to delete" in forecast_and_run(cluster, created=True)[1]
+    assert "Result: 1 deleted" in cluster.shown
 
 
 def test_privileged_copy_is_not_sent_without_consent(cluster):
@@ -98,7 +98,7 @@ def test_contents_of_an_absent_namespace_or_kind_are_not_tried(cluster):
     cluster.add_ledger("bank")
     cluster.delete_definition()
     status, said = forecast_and_run(cluster, CRD, privileged=True)
-    assert (status, "come first: ledgers.example.com bank/db." in said) == (0, True)
+    assert (status, "come first: Ledger bank/db." in said) == (0, True)
     delete_namespace(cluster)
     status, said = forecast_and_run(cluster, "shop", privileged=True)
     assert (status, "Not tried" in said) == (0, True)

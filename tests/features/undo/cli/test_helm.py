@@ -1,5 +1,7 @@
 """`undo` reverts a Helm upgrade as a whole, and deletes no data with it."""
 
+import re
+
 import pytest
 
 from countersign.kube.errors import CountersignError
@@ -132,7 +134,8 @@ def test_release_with_a_later_revision_is_left_to_its_owner(shop):
     upgrade(shop, EXTRA)
     upgrade(shop, revision=3, by="")
     assert (shop.undo(), shop.calls) == (1, [])
-    assert "revision 2 is not reverted. Ask the release's owner to deploy" in shop.shown
+    assert "revision 2 is not reverted" in shop.shown
+    assert "Ask the release's owner to deploy" in shop.shown
     assert "helm " not in shop.shown
 
 
@@ -319,3 +322,17 @@ def test_owner_reference_cannot_choose_the_path_of_a_request(shop, monkeypatch, 
     )
     assert (shop.undo(created=True), shop.calls) == (1, [])
     assert [path for path in paths if "../" in path or "?--flag" in path] == []
+
+
+def test_advised_replacement_spares_the_records_of_a_reinstalled_release(shop):
+    records = [build_helm_revision(1, "superseded"), build_helm_revision(2, "deployed")]
+    for document in (*records, FIRST):
+        shop.delete(shop.create(document))
+    for document in (build_helm_revision(1, "deployed"), FIRST | {"data": {"tag": "new"}}, SECOND):
+        shop.create(document)
+    assert shop.undo() == 1
+    command = shop.shown.splitlines()[-1]
+    assert "--replace" in command
+    assert shop.undo(replace=True, without=re.findall("--except '(.*?)'", command)) == 0
+    assert read_release(shop) == REVERTED
+    assert (shop.undo(), "--replace" in shop.shown) == (1, False)

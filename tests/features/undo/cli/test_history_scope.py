@@ -155,8 +155,8 @@ def test_need_that_goes_during_the_undo_in_an_unread_namespace_is_named(shop):
     delete(shop, create(shop, "key", owner=owner))
     shop.meanwhile = lambda: [shop.delete(theirs), shop.delete(owner)]
     assert shop.undo(**PRUNE) == 1
-    assert "Missing: secrets bank/theirs" in shop.shown
-    assert "owned secrets shop/key. To look for a copy in the history, run the same" in shop.shown
+    assert "Missing: Secret bank/theirs" in shop.shown
+    assert "ClusterRole reader: To look for a copy in the history, run:" in shop.shown
 
 
 @pytest.mark.parametrize(

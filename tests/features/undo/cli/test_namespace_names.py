@@ -25,7 +25,7 @@ def test_undo_of_a_namespace_that_exists_names_the_commands(shop):
     lost, record = uninstall(shop)
     with pytest.raises(CountersignError) as caught:
         shop.undo("shop")
-    for words in ("configmaps shop/settings", "undo -n shop\n", "undo NAME` with: shop/web"):
+    for words in ("ConfigMap shop/settings", "undo -n shop\n", "undo NAME` with: shop/web"):
         assert words in str(caught.value)
     assert (shop.undo(namespace="shop"), bool(shop.read(lost)), bool(shop.read(WEB))) == (
         0,
@@ -55,7 +55,7 @@ def test_undo_of_a_namespace_that_the_agent_created_names_the_command_for_its_co
 def test_undo_of_one_deletion_names_what_is_still_missing(shop):
     uninstall(shop)
     assert (shop.undo("shop/web"), shop.calls) == (0, [("create", "web")])
-    assert "which are not undone: configmaps shop/settings.\n" in shop.shown
+    assert "which are not undone: ConfigMap shop/settings." in shop.shown
     assert "Objects:" not in shop.shown
     shop.undo("shop/settings")
     assert (shop.undo("shop/web"), "more deletions" in shop.shown) == (0, False)

@@ -77,7 +77,7 @@ def test_what_pods_require_joins_the_plan_whoever_deleted_it(cluster, kind, pod)
     cluster.time += 4 * MINUTE
     delete(cluster, create(cluster, "key", kind), "erin")
     assert (restore_web(cluster), list_names(cluster)) == (0, ["key", "web"])
-    assert "deployments.apps shop/web needs it, and erin deleted it" in cluster.shown
+    assert "Deployment shop/web needs it, and erin deleted it" in cluster.shown
 
 
 def test_older_deletion_is_named_until_the_printed_command_has_run(cluster):
@@ -86,7 +86,7 @@ def test_older_deletion_is_named_until_the_printed_command_has_run(cluster):
     lose_workload(cluster, MOUNTS_KEY)
     for _ in range(2):
         assert (restore_web(cluster), list_names(cluster)) == (1, ["web"])
-    [name] = re.findall(r"Missing: secrets shop/key, .* undo (\S+)", cluster.shown)
+    [name] = re.findall(r"Next, for Secret shop/key: .* undo (\S+)", cluster.shown)
     assert cluster.undo(name) == 0
     assert (restore_web(cluster), list_names(cluster)) == (0, ["key", "web"])
 
@@ -105,7 +105,7 @@ def test_except_wins_and_the_object_is_named(cluster):
     lose_workload(cluster, MOUNTS_KEY)
     delete(cluster, create(cluster, "key"), "erin")
     assert (restore_web(cluster, without=["secret/key"]), list_names(cluster)) == (1, ["web"])
-    assert "Missing: secrets shop/key" in cluster.shown
+    assert "Missing: Secret shop/key" in cluster.shown
     assert (restore_web(cluster), list_names(cluster)) == (0, ["key", "web"])
 
 
@@ -133,14 +133,14 @@ def test_what_is_not_required_causes_no_failure_and_no_wait(
     monkeypatch.setattr(needs.time, "sleep", lambda _: pytest.fail("it has waited"))
     lose_workload(cluster, pod, kind)
     assert restore_web(cluster) == 0
-    assert ("Warning: there is no secrets shop/key" in cluster.shown) is is_warned
+    assert ("Warning: there is no Secret shop/key" in cluster.shown) is is_warned
 
 
 def test_what_the_person_may_not_read_gets_a_warning(cluster):
     lose_workload(cluster, MOUNTS_KEY)
     cluster.errors["get", "/shop/secrets"] = FORBIDDEN
     assert restore_web(cluster) == 0
-    assert "could not read with your credentials: secrets shop/key" in cluster.shown
+    assert "could not read with your credentials: Secret shop/key" in cluster.shown
 
 
 def test_controller_gets_some_seconds_to_create_what_is_needed(cluster, monkeypatch):
@@ -178,7 +178,7 @@ def test_unrecorded_owner_is_named_also_by_a_second_run(cluster, kind, code):
     delete(cluster, child, COLLECTOR)
     for _ in range(2):
         assert cluster.undo("shop/child") == code
-        assert "shop/books, which owned secrets shop/child" in cluster.shown
+        assert "shop/books, which owned Secret shop/child" in cluster.shown
 
 
 def test_cluster_scoped_owner_is_looked_for_outside_the_namespace(cluster):
@@ -207,9 +207,7 @@ def test_release_returns_with_its_manifest_or_its_owner_is_to_deploy_it(cluster,
         )
     for _ in range(2):
         assert cluster.undo(**PRUNE) == 1
-        assert re.findall(r"Missing: (\S+ \S+),", cluster.shown) == [
-            "clusterroles.rbac.authorization.k8s.io reader-2"
-        ]
+        assert re.findall(r"Missing: (\S+ \S+),", cluster.shown) == ["ClusterRole reader-2"]
         assert REDEPLOY in cluster.shown
         assert "helm " not in cluster.shown
     assert "key" in list_names(cluster)
@@ -247,7 +245,7 @@ def test_release_that_the_person_may_not_read_gets_a_warning(cluster):
     lose_member_of_release(cluster, "web", "ConfigMap")
     cluster.errors["get", "/shop/secrets"] = FORBIDDEN
     assert restore_web(cluster) == 0
-    assert "credentials: secrets shop/sh.helm.release.v1.web.*" in cluster.shown
+    assert "credentials: Secret shop/sh.helm.release.v1.web.*" in cluster.shown
 
 
 def build_large_revision(status, inflated):
@@ -272,7 +270,7 @@ def test_release_that_exceeds_a_limit_is_restored_and_named_as_not_checked(clust
     revision = cluster.create(build_large_revision("uninstalling", TOO_LARGE[excess]()))
     delete(cluster, revision)
     assert cluster.undo(**PRUNE) == 0
-    assert "Not checked: secrets shop/sh.helm.release.v1.web.v1 holds" in cluster.shown
+    assert "Not checked: Secret shop/sh.helm.release.v1.web.v1 holds" in cluster.shown
     assert cluster.read(revision)
 
 
@@ -280,14 +278,14 @@ def test_too_large_release_that_has_stayed_is_named_as_not_checked(cluster):
     cluster.create(build_large_revision("deployed", TOO_LARGE["bytes"]()))
     lose_member_of_release(cluster, "key")
     assert cluster.undo("shop/key", dry_run=True) == 0
-    assert "Not checked: secrets shop/sh.helm.release.v1.web.v1 holds" in cluster.shown
+    assert "Not checked: Secret shop/sh.helm.release.v1.web.v1 holds" in cluster.shown
 
 
 def test_job_in_a_manifest_gets_only_a_warning(cluster):
     manifest = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}}"
     delete(cluster, cluster.create(build_helm_revision(1, "uninstalling", manifest=manifest)))
     assert cluster.undo(**PRUNE) == 0
-    assert "Warning: there is no jobs.batch shop/migrate" in cluster.shown
+    assert "Warning: there is no Job shop/migrate" in cluster.shown
     assert REDEPLOY not in cluster.shown
 
 
@@ -319,7 +317,7 @@ def test_manifest_is_read_in_every_form(manifest):
 def test_service_with_a_cluster_ip_and_no_selector_needs_endpoints(cluster, spec, code):
     delete(cluster, cluster.create(build("Service", "web", spec=spec)))
     assert restore_web(cluster) == code
-    assert ("Missing: endpoints shop/web" in cluster.shown) == code
+    assert ("Missing: Endpoints shop/web" in cluster.shown) == code
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])

@@ -125,7 +125,7 @@ def test_quota_has_room_for_as_much_as_the_live_pvc_uses(resource, requested, fi
 def test_failed_creation_names_what_was_deleted_and_can_be_reversed(shop, newer):
     shop.admit = lambda verb, _: verb == "create" and not shop.read(newer) and deny(POLICY)
     assert shop.undo(replace=True) == 1
-    assert "not created again: configmaps shop/settings." in shop.shown
+    assert "not created again: ConfigMap shop/settings." in shop.shown
     shop.admit = lambda *_: None
     assert shop.undo(REVERSE.search(shop.shown)[1], created=True) == 0
     assert shop.read(newer)["data"] == {"a": "2"}
@@ -277,7 +277,7 @@ def test_second_ctrl_c_exits_at_once_and_names_what_is_deleted(
         shop.undo(replace=True)
     shown = shop.shown
     has_exited.set()
-    assert (shop.read(newer), "not created again: configmaps shop/settings" in shown) == ({}, True)
+    assert (shop.read(newer), "not created again: ConfigMap shop/settings" in shown) == ({}, True)
     assert REVERSE.search(shown)
 
 
@@ -288,11 +288,11 @@ def test_dry_run_asks_nothing_and_writes_nothing(shop):
     shop.add_deleted_configmap()
     before = dict(shop.objects)
     assert (shop.undo(dry_run=True, answers=[]), shop.objects) == (0, before)
-    assert "restore   configmaps shop/settings" in shop.shown
+    assert "restore   ConfigMap shop/settings" in shop.shown
 
 
 def test_dry_run_names_what_would_stay_missing(shop):
     pod = {"volumes": [{"secret": {"secretName": "password"}}]}
     shop.delete(shop.create(build("Deployment", "web", spec={"template": {"spec": pod}})))
     assert (shop.undo(dry_run=True), shop.calls) == (1, [])
-    assert "Missing: secrets shop/password" in shop.shown
+    assert "Missing: Secret shop/password" in shop.shown

@@ -117,8 +117,8 @@ def test_wait_shows_progress_and_ends_as_soon_as_all_are_ready(shop, clock):
     report_status(shop, clock, lose(shop, build_workload(name="api")), READY, second=7)
     assert (shop.undo(wait=MINUTE), clock.seconds) == (0, 7)
     assert shop.shown.splitlines()[-3:] == [
-        "Workloads ready: 0 of 2. Waiting for deployments.apps shop/api, deployments.apps shop/web ...",
-        "Workloads ready: 1 of 2. Waiting for deployments.apps shop/api ...",
+        "Workloads ready: 0 of 2. Waiting for Deployment shop/api, Deployment shop/web ...",
+        "Workloads ready: 1 of 2. Waiting for Deployment shop/api ...",
         "Workloads ready: 2 of 2.",
     ]
 
@@ -129,7 +129,7 @@ def test_workload_that_fails_again_while_another_starts_is_not_ready(shop, clock
     report_status(shop, clock, web, STARTING, second=3)
     report_status(shop, clock, lose(shop, build_workload(name="api")), READY, second=7)
     assert shop.undo(wait=MINUTE) == 1
-    assert "Not ready: deployments.apps shop/web: 0 of 1 pods are available.\n" in shop.shown
+    assert "Not ready: Deployment shop/web: 0 of 1 pods are available.\n" in shop.shown
 
 
 @pytest.mark.parametrize("names", [(), ("shop/web",)])
@@ -141,9 +141,12 @@ def test_repeated_command_waits_again(shop, clock, names, is_deleted):
     else:
         shop.update(web, spec=build_workload(image="bad")["spec"])
     assert shop.undo(*names) == 0
-    assert "readiness was not checked" in shop.shown
+    command = f"countersign undo {' '.join(names) or '--by kiro'}"
+    assert f"get ready, run:\n  {command} --wait\n" in shop.shown
     assert (shop.undo(*names, wait=MINUTE), clock.seconds) == (1, 60)
-    assert shop.shown.endswith("0 of 1, after 1m.\nNext: to wait again, run the same command.\n")
+    assert shop.shown.endswith(
+        f"0 of 1, after 1m.\nNext: To wait again, run:\n  {command} --wait=1m\n"
+    )
     shop.update(web, by="", status=READY)
     assert shop.undo(*names, wait=MINUTE) == 0
 
@@ -167,7 +170,7 @@ def test_repeated_command_waits_again_for_a_workload_that_returned_as_a_need(
         shop.delete(document, by="")
     for _ in range(2):
         assert shop.undo(*names, **selection, wait=MINUTE, privileged=True) == 1
-        assert "Not ready: statefulsets.apps shop/db" in shop.shown
+        assert "Not ready: StatefulSet shop/db" in shop.shown
 
 
 def test_ready_workloads_do_not_hide_an_object_that_is_not_undone(shop, clock):
@@ -199,7 +202,7 @@ def test_suspended_job_is_named_until_it_is_resumed_and_is_not_awaited(shop, clo
 def test_restored_status_of_a_custom_resource_is_not_taken_for_readiness(shop):
     lose(shop, build("Ledger", "db", status={"conditions": [{"type": "Ready", "status": "True"}]}))
     assert shop.undo(wait=MINUTE, privileged=True) == 0
-    assert "custom resources is not checked: ledgers.example.com shop/db." in shop.shown
+    assert "custom resources is not checked: Ledger shop/db." in shop.shown
 
 
 def test_workload_that_is_deleted_during_the_wait_is_named(shop, clock):

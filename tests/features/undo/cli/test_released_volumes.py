@@ -214,7 +214,7 @@ def test_undo_of_disks_leaves_out_an_excepted_pvc_and_says_what_is_restored(clus
     assert cluster.undo("shop", yes=True, without=["pvc/logs-0"]) == 0
     assert cluster.get_bound_pvcs() == {"data-0": data}
     assert cluster.undo("shop/data-0", yes=True) == 0
-    assert "0 restored, 1 already" in cluster.shown
+    assert "Nothing was changed: 1 already" in cluster.shown
 
 
 def test_disk_that_is_being_discarded_cannot_be_restored(cluster):

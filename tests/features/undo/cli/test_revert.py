@@ -46,14 +46,12 @@ def test_undo_shows_its_plan_and_counts_each_outcome(shop):
     assert shop.undo(answers=["y"]) == 0
     assert [" ".join(each.split()) for each in shop.shown.splitlines()[:4]] == [
         "STEP OBJECT NOTE",
-        "skip configmaps shop/new it is new. To delete it, add --created",
-        "restore configmaps shop/settings",
-        "revert secrets shop/db restores the Secret's previous value; data.key",
+        "skip ConfigMap shop/new it is new. To delete it, add --created",
+        "restore ConfigMap shop/settings",
+        "revert Secret shop/db restores the Secret's previous value; data.key",
     ]
     assert "Undo these changes? [y/N]" in shop.shown
-    assert shop.shown.endswith(
-        "2 restored, 1 already in their previous state, 1 skipped, 0 not undone.\n"
-    )
+    assert shop.shown.endswith("2 restored, 1 already in their previous state, 1 skipped.\n")
 
 
 def test_undo_is_reversed_by_its_name_and_not_by_repeating_it(shop):
@@ -255,9 +253,9 @@ def test_denied_write_is_reported_and_done_by_the_next_run(shop):
     shop.errors["replace", "configmaps"] = FORBIDDEN
     assert shop.undo() == 1
     for words in (
-        "Next, for configmaps shop/settings: Ask a cluster administrator",
-        "0 restored",
-        "1 not undone (configmaps shop/settings",
+        "Next: Ask a cluster administrator",
+        "Result: 1 not undone.",
+        "Cannot undo ConfigMap shop/settings, because you lack the permission",
     ):
         assert words in shop.shown
     shop.errors.clear()
@@ -302,7 +300,7 @@ def test_persons_newer_object_is_replaced_only_with_the_flag(shop):
     )
     recreate(shop, service, "", metadata=service["metadata"] | ours, spec={"clusterIP": "10.0.0.2"})
     assert "with --replace" in shop.changes()
-    assert (shop.undo(), shop.calls, "name conflict" in shop.shown) == (1, [], True)
+    assert (shop.undo(), shop.calls, "a newer object has its name" in shop.shown) == (1, [], True)
     assert shop.undo(replace=True) == 0
     live = shop.read(service)
     assert (live["spec"]["type"], live["spec"]["clusterIP"]) == ("NodePort", "10.0.0.2")
@@ -389,7 +387,7 @@ def test_object_of_an_approved_deletion_that_the_history_lacks_is_named(shop):
     shop.delete(SETTINGS, by="")
     shop.delete(namespace)
     assert (shop.undo("shop"), bool(shop.read(namespace))) == (1, True)
-    assert "shop/settings. The history has no copy of it" in shop.shown
+    assert "shop/settings, because the history has no copy of it" in shop.shown
     assert "is restored" not in shop.shown
 
 
@@ -403,7 +401,7 @@ def test_newer_object_does_not_pass_for_one_that_the_history_lacks(shop, is_newe
         shop.delete(SETTINGS, by="")
         shop.create(SETTINGS)
     assert shop.undo(f"shop/{SECRET['metadata']['name']}", dry_run=dry_run) == 0
-    assert ("has the name of configmaps shop/settings" in shop.shown) == is_newer
+    assert ("has the name of ConfigMap shop/settings" in shop.shown) == is_newer
     assert ("is restored" in shop.shown) == (not is_newer and not dry_run)
 
 
@@ -445,7 +443,7 @@ def test_approved_deletion_is_not_restored_into_a_namespace_that_cannot_be_creat
     shop.approve_deletion(namespace)
     shop.delete(namespace)
     shop.errors["create", "/namespaces"] = FORBIDDEN
-    with pytest.raises(CountersignError, match="The namespace could not be created"):
+    with pytest.raises(CountersignError, match="Namespace shop could not be created, because"):
         shop.undo("shop")
 
 
@@ -462,7 +460,7 @@ def test_operators_report_of_lost_objects_makes_the_undo_incomplete(shop):
     record = shop.approve_deletion(web)
     shop.objects["configmaps", "countersign", record]["data"][LOST_KEY] = '["Secret db"]'
     shop.delete(web)
-    assert (shop.undo("shop/web"), "backups: Secret db" in shop.shown) == (1, True)
+    assert (shop.undo("shop/web"), "history: Secret db" in shop.shown) == (1, True)
 
 
 def test_secret_that_is_too_large_to_copy_is_not_overwritten(shop, monkeypatch):

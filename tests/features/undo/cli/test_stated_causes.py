@@ -66,10 +66,10 @@ def read_states(shop, capsys):
 @pytest.mark.parametrize(
     ("answer", "said", "state"),
     [
-        (FORBIDDEN, "You may not read it", "Unreadable"),
+        (FORBIDDEN, "you may not read it", "Unreadable"),
         (
             "Error from server: conversion webhook failed",
-            "It cannot be read: Error from server: conversion",
+            "it cannot be read: Error from server: conversion",
             "Unknown",
         ),
         (
@@ -96,7 +96,7 @@ def test_object_of_a_kind_that_is_gone_was_not_found(shop, capsys):
     shop.discovery["/apis/example.com/v2"] = {"resources": [{"name": "others"}]}
     assert read_states(shop, capsys)[1][0] == "Gone"
     assert shop.undo() == 1
-    assert "shop/main: it was not found" in shop.shown
+    assert "shop/main, because it was not found" in shop.shown
 
 
 def test_missing_copy_may_never_have_been_stored(shop, capsys):

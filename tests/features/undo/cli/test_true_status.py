@@ -151,7 +151,7 @@ def test_document_that_cannot_be_parsed_hides_no_other(shop):
     manifest = 'a: "it\\\'s"\n---\n' + list_in_manifest("absent")
     delete(shop, shop.create(build_helm_revision(1, "deployed", manifest=manifest)))
     assert shop.undo(**PRUNE) == 1
-    assert "Missing: configmaps shop/absent" in shop.shown
+    assert "Missing: ConfigMap shop/absent" in shop.shown
     assert "cannot parse in full" in shop.shown
 
 
@@ -167,7 +167,7 @@ def test_release_is_found_in_a_config_map_or_said_to_be_unchecked(shop, driver):
 
 def test_headless_service_without_its_endpoints_gets_a_warning(shop):
     delete(shop, shop.create(build("Service", "db", spec={"clusterIP": "None"})))
-    assert (shop.undo(**PRUNE), "there is no endpoints shop/db" in shop.shown) == (0, True)
+    assert (shop.undo(**PRUNE), "there is no Endpoints shop/db" in shop.shown) == (0, True)
 
 
 def test_restarted_workload_is_no_other_object(shop):
@@ -189,7 +189,7 @@ class TestSecondRun:
         assert shop.undo(**command) == 1
         shop.calls.clear()
         assert (shop.undo(**command, created=True), shop.calls) == (1, [])
-        assert "Not ready: statefulsets.apps shop/web" in shop.shown
+        assert "Not ready: StatefulSet shop/web" in shop.shown
 
     def test_own_writes_are_not_offered_as_a_selection(self, shop):
         shop.delete(shop.create(build("ConfigMap", "settings")))
@@ -218,7 +218,7 @@ class TestSecondRun:
         delete(shop, shop.create(build_workload(USES_KEY)), "erin")
         delete(shop, shop.create(build_helm_revision(1, "deployed", manifest=manifest)))
         assert [shop.undo(**PRUNE), shop.undo(**PRUNE)] == [1, 1]
-        assert "Missing: secrets shop/key" in shop.shown
+        assert "Missing: Secret shop/key" in shop.shown
 
 
 @pytest.mark.parametrize(

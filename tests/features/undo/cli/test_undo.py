@@ -187,11 +187,11 @@ def test_undo_leaves_existing_objects_unchanged(cluster):
     assert cluster.get_bound_pvcs() == {"data-1": OLD["data-1"]}
     assert cluster.get_objects_by_name("deployments")["api"]["spec"] == {"replicas": 1}
     assert (
-        "persistentvolumeclaims payments/data-0. A newer PVC has this name. The original volume pv-payments-1-0 is retained until"
+        "payments/data-0, because a newer PVC has this name: the original volume pv-payments-1-0 is retained until"
         in cluster.shown
     )
-    assert "run the same command with --replace" in cluster.shown
-    assert "Not undone: deployments.apps payments/api: a newer object has its name" in cluster.shown
+    assert "countersign undo payments --into-existing --replace\n" in cluster.shown
+    assert "Deployment payments/api, because a newer object has its name" in cluster.shown
 
 
 @pytest.mark.parametrize("is_waiting", [False, True])
@@ -269,7 +269,7 @@ def test_undo_reports_a_pvc_that_fails_in_one_of_several_namespaces(cluster, mon
 
     monkeypatch.setattr(cluster, "send_manifest", refusing)
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "team", LATER) == 1
-    assert "Not restored: persistentvolumeclaims two/data. exceeded quota" in cluster.shown
+    assert "two/data, because its step failed: exceeded quota" in cluster.shown
 
 
 def test_undo_reports_a_deleted_volume_and_does_not_recreate_its_pvc(cluster):
@@ -283,7 +283,7 @@ def test_undo_reports_a_deleted_volume_and_does_not_recreate_its_pvc(cluster):
     ):
         run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER, yes=True)
     assert (
-        "payments/data-0. Its PersistentVolume pv-payments-1-0 no longer exists. Unless your storage system still has the disk, restore the data from your own backups."
+        "payments/data-0, because its disk is gone: PersistentVolume pv-payments-1-0 no longer exists."
         in cluster.shown
     )
     assert list(cluster.get_objects_by_name("persistentvolumeclaims")) == ["data-1"], (
@@ -304,7 +304,7 @@ def test_undo_reports_workloads_that_the_user_may_not_read(cluster):
     cluster.add_retained_deletion()
     cluster.unreadable.add("deployments")
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 1
-    assert "Not restored: deployments.apps payments/api. You may not read it, but" in cluster.shown
+    assert "Cannot undo Deployment payments/api, because you may not read it." in cluster.shown
     assert cluster.get_bound_pvcs() == OLD
 
 
@@ -314,8 +314,8 @@ def test_undo_reports_why_an_object_could_not_be_created(cluster):
         "The image is not signed.", "Error from server (Forbidden): …"
     )
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 1
-    assert "Not restored: deployments.apps payments/api. The image is not signed." in cluster.shown
-    assert "3 restored, 0 already in their previous state, 0 skipped, 1 not undone" in cluster.shown
+    assert "payments/api, because its step failed: The image is not signed." in cluster.shown
+    assert "3 restored, 1 not undone" in cluster.shown
     assert cluster.get_bound_pvcs() == OLD
 
 

@@ -80,10 +80,7 @@ def test_stateful_set_whose_volume_is_gone_is_not_restored(cluster):
         [],
         ["api"],
     )
-    assert (
-        "Not restored: statefulsets.apps payments/db. It would start without the data"
-        in cluster.shown
-    )
+    assert "StatefulSet payments/db, because it would start without the data" in cluster.shown
 
 
 def test_undo_restores_deleted_objects_of_a_namespace_that_still_exists(cluster):

@@ -31,7 +31,7 @@ def test_placeholder_that_a_person_has_filled_is_named(shop, created, updates_ag
     shop.delete(key)
     for _ in range(2):
         assert shop.undo(created=created) == 1
-        assert "0 already in their previous state" in shop.shown
+        assert "already in their previous state" not in shop.shown
     [(name, options)] = find_commands(shop)
     assert (shop.undo(name, **options), read_value(shop)) == (0, "cmVhbA==")
     assert (shop.undo(), read_value(shop)) == (0, "cmVhbA==")

@@ -39,7 +39,7 @@ def test_grant_is_skipped_without_consent_and_the_rest_is_restored(shop, grant, 
     forge_deletion(shop, grant, **header)
     assert shop.undo() == 1
     assert (bool(shop.read(lost)), shop.read(grant)) == (True, {})
-    assert "add --privileged" in shop.shown
+    assert "needs --privileged" in shop.shown
     assert shop.undo(privileged=True) == 0
     assert shop.read(grant)
 
@@ -49,7 +49,7 @@ def test_privileged_namespace_is_not_created_without_consent_nor_without_its_lab
     namespace = shop.create(build("Namespace", "nodes", "", metadata={"labels": labels}))
     lost = shop.add_deleted_configmap(namespace="nodes")
     shop.delete(namespace)
-    assert (shop.undo(), shop.calls, "add --privileged" in shop.shown) == (1, [], True)
+    assert (shop.undo(), shop.calls, "needs --privileged" in shop.shown) == (1, [], True)
     assert (shop.undo(privileged=True), bool(shop.read(lost))) == (0, True)
     assert shop.read(namespace)["metadata"]["labels"] == labels
 
@@ -60,7 +60,7 @@ def test_second_question_decides_only_about_the_privileged_objects(shop, answer,
     lost = shop.add_deleted_configmap()
     forge_deletion(shop, build_binding())
     assert shop.undo(answers=["y", answer]) == status
-    assert "shop/readers (it grants permissions)" in shop.shown
+    assert "Because it grants permissions" in shop.shown
     assert "grants view to ServiceAccount kiro" in shop.shown
     assert (bool(shop.read(lost)), bool(shop.read(build_binding()))) == (True, answer == "y")
 
@@ -168,7 +168,7 @@ def test_update_that_the_webhook_would_not_record_is_not_applied(shop, body):
     shop.record("UPDATE", target, target, body=body, based_on="1")
     assert (shop.undo(), shop.calls) == (1, [("create", "settings")])
     assert (
-        "shop/target. Its previous version is not available: its history entry is not valid"
+        "shop/target, because its previous version is not available: its history entry is not valid"
         in shop.shown
     )
 
@@ -180,7 +180,7 @@ def test_object_that_cannot_be_planned_is_named(shop):
     shop.update(ledger, spec={**policy, "replicas": 1})
     assert "it cannot be checked" in shop.changes()
     assert (shop.undo(), shop.calls) == (1, [("create", "settings")])
-    assert "shop/odd. Its contents or its history entries are malformed" in shop.shown
+    assert "shop/odd, because its contents or its history entries are malformed" in shop.shown
 
 
 def test_object_whose_finalizer_never_ends_does_not_stop_the_others(shop):
@@ -189,7 +189,7 @@ def test_object_whose_finalizer_never_ends_does_not_stop_the_others(shop):
     shop.record("DELETE", stuck, {})
     shop.update(stuck, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
     assert (shop.undo(), bool(shop.read(lost))) == (1, True)
-    assert "Not restored: configmaps shop/stuck. It is still terminating" in shop.shown
+    assert "ConfigMap shop/stuck, because it is still terminating" in shop.shown
 
 
 def test_approved_deletion_that_never_ends_does_not_stop_the_others(shop):
@@ -199,7 +199,7 @@ def test_approved_deletion_that_never_ends_does_not_stop_the_others(shop):
     shop.record("DELETE", stuck, {})
     shop.update(stuck, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
     assert (shop.undo(), bool(shop.read(lost))) == (1, True)
-    assert "shop/stuck. Timed out" in shop.shown
+    assert "shop/stuck, because its step failed: Timed out" in shop.shown
     assert shop.get_objects_by_name("configmaps")[record]["metadata"]["annotations"] == {}
 
 
@@ -213,7 +213,7 @@ def test_namespace_that_cannot_be_created_does_not_stop_the_others(shop):
 
     shop.mutate = deny_namespaces
     assert (shop.undo(), bool(shop.read(lost))) == (1, True)
-    assert "nowhere/bad. Its namespace could not be created" in shop.shown
+    assert "nowhere/bad, because its namespace could not be created" in shop.shown
 
 
 def test_entry_from_an_earlier_namespace_needs_consent_and_does_not_stop_the_others(shop):
@@ -221,7 +221,7 @@ def test_entry_from_an_earlier_namespace_needs_consent_and_does_not_stop_the_oth
     old = build("ConfigMap", "old")
     forge_deletion(shop, old, namespace_uid="earlier")
     assert (shop.undo(), bool(shop.read(lost)), shop.read(old)) == (1, True, {})
-    assert "add --into-existing" in shop.shown
+    assert "undo --by kiro --into-existing" in shop.shown
     assert (shop.undo(into_existing=True), bool(shop.read(old))) == (0, True)
 
 
@@ -305,7 +305,7 @@ def test_workload_is_not_started_while_its_pvc_is_still_terminating(shop):
     pod = {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}
     shop.delete(shop.create(build("Deployment", "db", spec={"template": {"spec": pod}})))
     assert (shop.undo(privileged=True), shop.calls) == (1, [])
-    assert "It would start without the data of PVC shop/data" in shop.shown
+    assert "it would start without the data of PVC shop/data" in shop.shown
 
 
 @pytest.mark.parametrize(

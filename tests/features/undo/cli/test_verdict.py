@@ -6,6 +6,7 @@ import pytest
 
 from countersign.features.undo.cli import run
 from countersign.features.undo.cli.plan.joins import _JOINS
+from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.plan.step import JoinReason
 from countersign.features.undo.cli.verify.verdict import FindingCause
 from tests.features.undo.cli._deletions import create, delete
@@ -62,15 +63,19 @@ def test_failure_has_its_object_cause_and_remedy(shop, monkeypatch, dry_run, pri
     calls = capture(monkeypatch, printer)
     assert shop.undo(dry_run=dry_run, privileged=True) == 1
     conflict, missing = calls[0][-1].failures
-    assert conflict.subject == "configmaps shop/settings"
-    assert conflict.remedy == "To save and replace it, add --replace."
-    assert (missing.subject, missing.cause) == ("secrets shop/key", FindingCause.NEED_ABSENT)
-    assert "lack something that they need (see above)" in shop.shown.splitlines()[-2]
-    assert shop.shown.endswith(f"Next, for {conflict.subject}: {conflict.remedy}\n")
+    assert conflict.subject == "ConfigMap shop/settings"
+    assert conflict.rerun is Rerun.REPLACE
+    assert (missing.subject, missing.cause) == ("Secret shop/key", FindingCause.NEED_ABSENT)
+    assert "lack something that they need (see above)" in shop.shown.splitlines()[-4]
+    assert shop.shown.splitlines()[-3:] == [
+        f"Next, for {missing.subject}: {missing.remedy}",
+        f"Next, for {conflict.subject}: {conflict.remedy}",
+        "  countersign undo --by kiro --replace",
+    ]
 
 
 def test_last_line_after_waiting_does_not_hide_an_earlier_failure(shop):
     shop.add_deleted_configmap()
     shop.create(build("ConfigMap", "settings", data={"a": "newer"}))
     assert shop.undo(wait=timedelta(minutes=1)) == 1
-    assert shop.shown.endswith("To save and replace it, add --replace.\n")
+    assert shop.shown.endswith("countersign undo --by kiro --replace --wait=1m\n")

@@ -96,7 +96,7 @@ def test_pvc_that_is_deleted_again_is_named_and_returns_once_the_tool_has_stoppe
     retain(shop)
     pruned.add("PersistentVolumeClaim")
     assert shop.undo("shop") == 1
-    assert "shop/db-1. Something deleted it again" in shop.shown
+    assert "shop/db-1, because something deleted it again" in shop.shown
     pruned.clear()
     shop.objects.pop((CLAIMS, "shop", "db-1"), None)
     assert (shop.undo("shop"), shop.get_bound_pvcs()) == (0, {"db-1": "old-db-1"})
@@ -106,16 +106,15 @@ def test_namespace_that_is_deleted_again_is_named(shop, pruned):
     retain(shop)
     del shop.objects["namespaces", "", "shop"]
     pruned.add("Namespace")
-    with pytest.raises(CountersignError, match="Fix the error above"):
+    with pytest.raises(CountersignError, match="because something deleted it again"):
         shop.undo("shop/db-1")
-    assert "shop. Something deleted it again" in shop.shown
 
 
 def test_object_that_is_deleted_again_is_not_called_restored(shop, pruned):
     shop.add_deleted_configmap()
     pruned.add("ConfigMap")
     assert shop.undo() == 1
-    assert "shop/settings: something deleted it again" in shop.shown
+    assert "shop/settings, because something deleted it again" in shop.shown
     assert "Restored " not in shop.shown
 
 
@@ -408,13 +407,13 @@ def test_exec_is_shown_without_its_arguments_and_is_not_undone(shop, capsys, sub
     pod = shop.create(build("Pod", "db"))
     stored_by_older_version = {"fields": [{"path": ["command"], "new": "hunter2", "became": "1"}]}
     name = shop.record(CONNECT, pod, {}, body=stored_by_older_version, subresource=subresource)
-    assert f"{'ran exec in' if subresource else 'connected to'} pods shop/db" in shop.changes(name)
+    assert f"{'ran exec in' if subresource else 'connected to'} Pod shop/db" in shop.changes(name)
     assert "hunter2" not in shop.shown
     assert "Warning" not in shop.changes()
     shop.changes(output_format="json")
     assert json.loads(capsys.readouterr().out)["changes"][0]["undoState"] == "Irreversible"
     shop.add_deleted_configmap()
-    assert (shop.undo(), "cannot be undone: pods shop/db" in shop.shown) == (0, True)
+    assert (shop.undo(), "cannot be undone: Pod shop/db" in shop.shown) == (0, True)
     with pytest.raises(CountersignError, match="cannot be undone"):
         shop.undo(name)
 
@@ -446,7 +445,7 @@ def test_immutable_overwrite_is_undone_with_replace(shop):
 def test_replacement_saves_what_is_deleted_with_the_newer_object(shop):
     between = shop.create(build("Ledger", "between", metadata=owned_by(overwrite_immutably(shop))))
     key = shop.create(build("Secret", "key", metadata=owned_by(between), data={"a": "only copy"}))
-    assert (shop.undo(replace=True), "secrets shop/key" in shop.shown) == (0, True)
+    assert (shop.undo(replace=True), "Secret shop/key" in shop.shown) == (0, True)
     shop.delete(key, by="")
     assert shop.undo(re.search(r"change-\w+", shop.changes("shop/key"))[0]) == 0
     assert shop.read(key)["data"] == key["data"]

@@ -37,7 +37,7 @@ def test_connection_is_a_valid_entry_without_arguments(harness, subresource):
     connect(harness, subresource)
     [change] = harness.changes()
     assert (change.entry.operation, change.entry.subresource) == (CONNECT, subresource)
-    assert change.entry.place.display_name == "pods payments/db"
+    assert change.entry.place.display_name == "Pod payments/db"
     [stored] = harness.world.list_objects("configmaps", namespace=STORE)
     assert not stored["binaryData"]
     assert "password" not in str(stored)

@@ -10,7 +10,7 @@ from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.manifest_yaml import to_yaml
 from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
@@ -20,11 +20,13 @@ from countersign.features.undo.cli.history_health import (
 )
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.step import UndoStep, name_objects
 from countersign.features.undo.cli.read.cascades import name_requester
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.object_names import ObjectNames, join_printed_names
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
 from countersign.features.undo.cli.select.changes import match_entries
 from countersign.features.undo.cli.select.scope import read_history_for_changes
@@ -107,13 +109,15 @@ def changes_command(arguments: Sequence[str]) -> int:
         "names",
         nargs="*",
         metavar="NAME",
-        help="show the diff of this change, or all diffs of an object given as NAMESPACE/NAME or KIND/NAME",
+        help="show the diff of this change, or all diffs of an object given as it is printed, as NAMESPACE/NAME or as KIND/NAME",
     )
     add_history_filter_flags(parser)
     add_output_flag(parser, "the changes")
     options = parser.parse_intermixed_args(arguments)
     cluster = build_kubectl(options)
-    choice = HistoryFilter(options.by, options.since, options.namespace, options.names)
+    choice = HistoryFilter(
+        options.by, options.since, options.namespace, join_printed_names(options.names)
+    )
     command = shlex.join(["changes", *arguments])
     with cluster.share_login(), explain_permission_errors(cluster, command):
         show_changes(
@@ -144,7 +148,10 @@ def show_changes(
         # Leave out what the built-in controllers did, such as the garbage collector.
         entries = [entry for entry in entries if entry.author]
     changes = reader.load_changes(history, entries, evidence)
-    assessed = _assess_against_cluster(cluster, changes, entries)
+    live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
+    steps = plan_undo(changes, live)
+    names = name_objects(steps)
+    assessed = _assess_steps(steps, changes, entries)
     selected = [change for change in changes if change.selected]
     reach = _summarize_history_time_range(reader.read_eviction_times(), selected, history_filter)
 
@@ -160,10 +167,10 @@ def show_changes(
     _warn_of_history_problems(terminal, reader, history)
     if rows and history_filter.names:
         for change, verdict in rows:
-            _print_diff(terminal, change, verdict)
+            _print_diff(terminal, change, verdict, names)
         return
     if rows:
-        _print_table(terminal, rows, now)
+        _print_table(terminal, rows, now, names)
     elif selected:  # The filter matches entries, but the API server never stored them, for example.
         terminal.print_line(
             "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
@@ -173,16 +180,14 @@ def show_changes(
     _warn_of_evictions(terminal, reach)
 
 
-def _assess_against_cluster(
-    cluster: KubectlClient, changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
+def _assess_steps(
+    steps: Sequence[UndoStep], changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
 ) -> list[tuple[RecordedChange, UndoState]]:
     """Returns the selected changes, the oldest first, each with whether it can be undone.
 
-    It plans an undo to find that out. A connection such as `exec` changes no object, so it is only
-    among the selected `entries`, and not among the `changes`.
+    A connection such as `exec` changes no object, so it is only among the selected `entries`, and
+    not among the `changes`.
     """
-    live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
-    steps = plan_undo(changes, live)
     by_object = {group[-1].entry.place: group for group in group_changes_by_object(changes)}
     assessed = []
     for step in steps:
@@ -206,7 +211,10 @@ def _warn_of_history_problems(terminal: Terminal, reader: HistoryReader, history
 
 
 def _print_table(
-    terminal: Terminal, rows: Sequence[tuple[RecordedChange, str]], now: datetime
+    terminal: Terminal,
+    rows: Sequence[tuple[RecordedChange, str]],
+    now: datetime,
+    names: ObjectNames,
 ) -> None:
     """Prints one line for each object. `rows` has each change, and whether it can be undone."""
     by_object: dict[str, list[tuple[RecordedChange, str]]] = {}
@@ -214,13 +222,13 @@ def _print_table(
         by_object.setdefault(change.entry.place.key, []).append((change, verdict))
     terminal.print_table(
         ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
-        [_format_table_row(group, now) for group in by_object.values()],
+        [_format_table_row(group, now, names) for group in by_object.values()],
     )
     terminal.print_line(
         f"Changes: {len(rows)}. Objects: {len(by_object)}. NAME is each object's latest change."
     )
     terminal.print_line(
-        f"\nTo undo one change: {get_program_name()} undo NAME\nTo undo all changes of an agent: {get_program_name()} undo --by AGENT --since TIME"
+        f"\nTo undo one change: {format_command('undo', 'NAME')}\nTo undo all changes of an agent: {format_command('undo', '--by', 'AGENT', '--since', 'TIME')}"
     )
 
 
@@ -279,7 +287,9 @@ def _list_changed_fields(change: RecordedChange) -> list[str]:
 
 
 def _format_table_row(
-    changes_with_undo_status: Sequence[tuple[RecordedChange, str]], now: datetime
+    changes_with_undo_status: Sequence[tuple[RecordedChange, str]],
+    now: datetime,
+    names: ObjectNames,
 ) -> Sequence[str]:
     entry = changes_with_undo_status[-1][0].entry
     fields = sorted(
@@ -293,7 +303,7 @@ def _format_table_row(
         ", ".join(
             dict.fromkeys(_describe_action(each.entry) for each, _ in changes_with_undo_status)
         ),
-        entry.place.display_name,
+        names.describe(entry.place),
         str(len(changes_with_undo_status)),
         _join_verdicts([verdict for _, verdict in changes_with_undo_status]),
         format_truncated_list(fields, 2) if fields else "",
@@ -320,11 +330,13 @@ def _join_verdicts(verdicts: Sequence[str]) -> str:
     return latest
 
 
-def _print_diff(terminal: Terminal, change: RecordedChange, undo_status: str) -> None:
+def _print_diff(
+    terminal: Terminal, change: RecordedChange, undo_status: str, names: ObjectNames
+) -> None:
     entry = change.entry
     terminal.print_line(
         style_bold(
-            f"{entry.name}: {name_requester(entry)} {_describe_action(entry)} {entry.place.display_name} at {format_time(entry.at)}."
+            f"{entry.name}: {name_requester(entry)} {_describe_action(entry)} {names.describe(entry.place)} at {format_time(entry.at)}."
         ),
         f" Can undo: {undo_status}",
     )

@@ -38,9 +38,7 @@ class UndoOptions(NamedTuple):
         """Whether a value of `--except` means the object. It may be as the plan prints it."""
         kind, _, rest = name.partition("/")
         is_short = place.qualified_resource in self.short_names.get(kind.lower(), ())
-        return (
-            name == place.key or is_name_of_object(name, place) or (is_short and rest == place.name)
-        )
+        return is_name_of_object(name, place) or (is_short and rest == place.name)
 
 
 class Context(NamedTuple):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
 from countersign.features.undo.cli.select.disks import Disk, check_has_own_record
@@ -33,7 +33,7 @@ def choose_disk(
     chosen = next((each for each in disks if each.name == answer), None)
     if chosen is None:
         raise CountersignError(
-            f"Nothing was changed. To choose a disk, run: {get_program_name()} {command} VOLUME"
+            f"Nothing was changed. To choose a disk, run: {format_command(command, 'VOLUME')}"
         )
     check_has_own_record(chosen, command)
     return chosen

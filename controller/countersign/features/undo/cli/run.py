@@ -11,9 +11,10 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import partial
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.apply.applier import apply_plan
 from countersign.features.undo.cli.apply.journal import UndoJournal
@@ -38,8 +39,9 @@ from countersign.features.undo.cli.read.history_store import HistoryStore, find_
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.records import list_deletion_records, read_volumes_of
 from countersign.features.undo.cli.report.findings import (
+    print_findings,
     print_forecast,
-    print_next_step,
+    print_next_steps,
     print_readiness,
     print_verdict,
 )
@@ -52,7 +54,8 @@ from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
 from countersign.features.undo.cli.verify.judge import forecast, judge, judge_readiness
 from countersign.features.undo.cli.verify.outside import find_lost_objects_of_definitions
-from countersign.features.undo.cli.verify.steps import StepResult, verify_steps
+from countersign.features.undo.cli.verify.reruns import format_rerun
+from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles, verify_steps
 from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
 from countersign.features.undo.cli.verify.unrecorded import find_unrecorded_namespace
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
@@ -103,40 +106,48 @@ def undo_changes(
     gaps += find_undeployed(context, plan)
     if plan.blockers.held:
         gaps.append(explain_stuck_deletion(context, plan.blockers.held))
-    if options.dry_run:
-        return _forecast_undo(context, selection, plan, gaps)
+    finish = _forecast_undo if options.dry_run else _carry_out_undo
+    verdict = finish(context, selection, plan, gaps)
+    print_next_steps(terminal, verdict, partial(format_rerun, wanted, options, plan, verdict))
+    return verdict.exit_status
+
+
+def _carry_out_undo(
+    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+) -> UndoVerdict:
+    """What is known to fall short is said before the question, and not again."""
+    terminal = context.terminal
     check_permission(context, plan.records)
-    _show_plan(context, selection, plan, gaps)
+    _show_plan(context, selection, plan)
+    known = [*explain_obstacles(plan.steps, plan.names), *gaps]
+    print_findings(terminal, known)
     if plan.has_work:
         plan = confirm_plan(context, selection, plan)
-    else:
-        terminal.print_line(
-            "Nothing was changed: none of the selected objects needs a step that undo can take."
-        )
     # 4. and 5.
     results, verdict = _apply_and_verify(context, selection, plan, gaps)
     # 6.
-    print_verdict(terminal, selection, verdict)
+    said = set(known)
+    print_findings(terminal, [finding for finding in verdict.findings if finding not in said])
+    print_verdict(terminal, selection, plan, verdict)
     # 7.
-    if options.wait is not None:
-        verdict = judge_readiness(context, verdict, results, options.wait)
-        print_readiness(terminal, verdict, options.wait)
-    print_next_step(terminal, verdict)
-    return verdict.exit_status
+    if context.options.wait is not None:
+        verdict = judge_readiness(context, verdict, results, context.options.wait)
+        print_readiness(terminal, verdict, context.options.wait)
+    return verdict
 
 
 def _forecast_undo(
     context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
-) -> int:
-    """Returns the exit status that the same command would have with --yes."""
+) -> UndoVerdict:
+    """Returns the verdict that the same command would have with --yes."""
     context.terminal.set_progress("Trying the plan in a dry run ...")
     plan, untried = try_plan(context, confirm_plan(context, selection, plan))
     verdict = forecast(context, selection, plan, gaps, untried)
-    _show_plan(context, selection, plan, gaps)
+    _show_plan(context, selection, plan)
     check_permission(context, plan.records)
+    print_findings(context.terminal, verdict.findings)
     print_forecast(context.terminal, verdict)
-    print_next_step(context.terminal, verdict)
-    return verdict.exit_status
+    return verdict
 
 
 def _open_context(
@@ -160,16 +171,14 @@ def _open_context(
     return Context(cluster, terminal, options, now, HistoryReader(cluster, store), records)
 
 
-def _show_plan(
-    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
-) -> None:
+def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
     requests = []
     has_reverts = any(step.action is UndoAction.REVERT for step in plan.steps)
     if selection.kind is SelectionKind.CHANGES and has_reverts:
         requests = list_executed_requests(context.cluster)
     named = selection.records if selection.kind is SelectionKind.DELETION else ()
     volumes = read_volumes_of(context.cluster, named)
-    details = PlanDetails(context.now, gaps, context.records, requests, volumes)
+    details = PlanDetails(context.now, context.records, requests, volumes)
     context.terminal.set_progress("")
     print_plan(context.terminal, selection, plan, details)
 
@@ -201,7 +210,7 @@ def _apply_and_verify(
         terminal.set_progress("")
         if journal.has_saved:
             terminal.print_line(
-                f"To reverse this undo: {get_program_name()} undo {journal.name} --created"
+                f"To reverse this undo: {format_command('undo', journal.name, '--created')}"
             )
 
 

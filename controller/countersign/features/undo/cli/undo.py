@@ -14,10 +14,12 @@ from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.object_names import is_one_name, join_printed_names
 from countersign.kube import durations
 from countersign.kube.clock import SystemClock
 
 _DEFAULT_WAIT: Final = timedelta(minutes=5)
+_ANSWERS: Final = ("-y", "--yes", "--privileged", "--finish-deletions", "--accept-loss")
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
   {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
@@ -98,10 +100,12 @@ def undo_command(arguments: Sequence[str]) -> int:
     cluster = build_kubectl(options, retry=True)
     terminal = Terminal()
     now = SystemClock().now()
-    choice = HistoryFilter(options.by, options.since, options.namespace, options.name)
+    choice = HistoryFilter(
+        options.by, options.since, options.namespace, join_printed_names(options.name)
+    )
     flags = {name: value for name, value in vars(options).items() if name in UndoOptions._fields}
     wishes = UndoOptions(**flags)
-    command = shlex.join(["undo", *(each for each in arguments if each not in ("-y", "--yes"))])
+    command = shlex.join(["undo", *(each for each in arguments if each not in _ANSWERS)])
     with (
         cluster.share_login(),
         terminal.show_progress(),
@@ -118,20 +122,13 @@ def undo_command(arguments: Sequence[str]) -> int:
         return undo_changes(cluster, terminal, choice, now, wishes)
 
 
-def _continues_object_name(first: str, second: str) -> bool:
-    """Whether the words are an object as the plan prints it, such as `secrets shop/login`."""
-    if not re.fullmatch(r"[a-z0-9]+s(\.[-.a-z0-9]+)?", first) or second.startswith("-"):
-        return False
-    return "/" in second or "." in first
-
-
 def _parse_arguments(
     parser: argparse.ArgumentParser, arguments: Sequence[str]
 ) -> argparse.Namespace:
     """Parses the arguments. It first handles three spellings that `parser` does not know.
 
     - `--dry-run=client` and `--dry-run=server`, as in kubectl, mean `--dry-run`.
-    - In `--except secrets shop/login`, the two words are one value.
+    - In `--except Secret shop/login`, the two words are one value.
     - `--wait=10m` sets the timeout. To argparse, `--wait` has no value, because it would otherwise
       take the NAME in `undo --wait NAME` for one.
     """
@@ -142,7 +139,7 @@ def _parse_arguments(
         follows_wait = words[-1:] == ["--wait"]
         if word in ("--dry-run=client", "--dry-run=server"):
             words.append("--dry-run")
-        elif follows_except_value and _continues_object_name(words[-1], word):
+        elif follows_except_value and is_one_name(words[-1], word):
             words[-1] += f" {word}"
         elif follows_wait and re.match(durations.PATTERN, word):
             parser.error(f"argument --wait: write the duration with an equals sign: --wait={word}")

@@ -143,7 +143,7 @@ def wait_for_entries(
         for entry in awaited:
             found = live[entry.place]
             if is_server_error(found):
-                errors[entry.uid] = StepCause.READ_FAILED.of(found.error).text
+                errors[entry.uid] = f"it cannot be read: {found.error}"
         terminating = filter(is_terminating, select_present(live).values())
         ending = [document for document in terminating if get_uid(document) in remains]
         remains.intersection_update(map(get_uid, ending))

@@ -18,6 +18,7 @@ from urllib.parse import quote
 
 from countersign.api.history import ENTRY_KEY
 from countersign.api.names import GROUP, LABEL_HISTORY
+from countersign.features.undo.history.kind_names import BUILT_IN_KINDS
 from countersign.kube.document import (
     Json,
     JsonObject,
@@ -119,7 +120,9 @@ class ObjectLocation(NamedTuple):
 
     @property
     def display_name(self) -> str:
-        return sanitize_line(self.key)
+        """Such as `Job ops/migrate`. cli/read/object_names.py also knows custom kinds."""
+        kind = BUILT_IN_KINDS.get((self.group, self.resource), self.qualified_resource)
+        return sanitize_line(f"{kind} {self.namespaced_name}")
 
     @property
     def effective_namespace(self) -> str:

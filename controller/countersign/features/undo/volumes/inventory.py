@@ -27,6 +27,7 @@ from countersign.kube.document import get_name, get_string, get_uid
 from countersign.kube.errors import CannotDecideError
 from countersign.operator.reports import StatusReport
 from countersign.operator.status import StatusWriter
+from countersign.presentation.printable import sanitize_line
 
 _log: Final = logging.getLogger(__name__)
 
@@ -149,7 +150,7 @@ class LossReportReconciler:
         without_entry = find_objects_missing_from_history(inventory, entries)
         without_body = _select_deletions_without_body(record, entries)
         places = [item.place for item in without_entry] + [entry.place for entry in without_body]
-        lost = list(dict.fromkeys(place.display_name for place in places))
+        lost = list(dict.fromkeys(sanitize_line(place.key) for place in places))
 
         # The inventory lacks Secrets and many other kinds, so those losses cannot be named.
         unnamed = []

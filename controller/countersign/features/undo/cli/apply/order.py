@@ -85,7 +85,7 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
     for other in not_restored:
         is_absent_here = other.place.namespace == step.place.namespace and not other.live
         if is_absent_here and find_stage(other) is Stage.POD_RESTRICTIONS:
-            return StepCause.UNRESTRICTED.of(other.place.display_name)
+            return StepCause.UNRESTRICTED.of(other.place)
     return None
 
 

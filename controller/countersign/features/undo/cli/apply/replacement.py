@@ -30,7 +30,7 @@ class UnsafeReplacementError(Exception):
 
     def __init__(self, culprit: UndoStep, reason: StepNote) -> None:
         super().__init__()
-        self.reasons = (StepCause.NOT_REPLACED.of(culprit.place.display_name), reason)
+        self.reasons = (StepCause.NOT_REPLACED.of(culprit.place), reason)
 
 
 class Replacements:

@@ -90,9 +90,9 @@ def find_missing_backend(
     coming = {step.place: step.wanted for step in plan if step.writes and step.place not in failed}
     for place, service in _read_services(cluster, [webhook]).items():
         if is_deleted(service) and not coming.get(place):
-            return StepCause.NO_SERVICE.of(place.display_name)
+            return StepCause.NO_SERVICE.of(place)
         if is_server_error(service):
-            return StepCause.DEPENDS_ON_UNREAD.of(place.display_name)
+            return StepCause.DEPENDS_ON_UNREAD.of(place)
         document = service.document if isinstance(service, Present) else coming.get(place, {})
         workloads = _list_selected_workloads(plan, place, document)
         if absent := [workload for workload in workloads if workload in failed]:

@@ -36,7 +36,7 @@ from countersign.features.undo.cli.apply.requests import (
 from countersign.features.undo.cli.apply.services import describe_other_values, is_load_balancer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote, describe_notes
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
@@ -91,12 +91,6 @@ class Writer:
 
     def fail(self, step: UndoStep, *reasons: StepNote) -> None:
         self.failed[step.place] = step.skip(*reasons)
-        why = describe_notes(reasons)
-        if reasons[0].cause is not StepCause.ERROR:
-            why = f"{why[:1].upper()}{why[1:]}"
-        self._terminal.print_line(
-            style_red(f"Not restored: {step.place.display_name}."), f" {why}."
-        )
 
     def drop_failed(self, steps: Iterable[UndoStep]) -> list[UndoStep]:
         return [each for each in steps if each.place not in self.failed]

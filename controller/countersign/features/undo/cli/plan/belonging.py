@@ -94,11 +94,11 @@ class Application:
         for uid in deletion.entry.owners:
             owner = self._deletions.get(uid)
             if owner and is_collected_with(deletion.entry, owner):
-                return StepCause.WENT_WITH.of(owner.place.display_name)
+                return StepCause.WENT_WITH.of(owner.place)
         for tie in self._list_ties(deletion.entry.place, get_mapping(deletion.body, "object")):
             for step in tie.steps:
                 if self._went_together(deletion.entry, step, tie):
-                    return tie.cause.of(step.place.display_name, step.release)
+                    return tie.cause.of(step.place, step.release)
         return None
 
     def _list_ties(self, place: ObjectLocation, document: JsonObject) -> Iterator[_Tie]:

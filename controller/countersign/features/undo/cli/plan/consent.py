@@ -3,7 +3,6 @@
 A dry run asks nothing. It declines what the same command with `--yes` would in a script.
 """
 
-import shlex
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from datetime import datetime
@@ -11,7 +10,7 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
 from countersign.cli.confirmation import require_confirmation
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.consent_facts import describe_privileged_steps
@@ -62,7 +61,7 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     for obstacle in doubts.values():
         deleted.update(obstacle.details[0])
     objects = format_truncated_list(sorted(deleted), _MAX_LISTED)
-    names = format_truncated_list(sorted(place.display_name for place in doubts), _MAX_LISTED)
+    names = format_truncated_list(sorted(map(plan.names.describe, doubts)), _MAX_LISTED)
     warning = f"This accident also deleted {objects}. If those are still terminating, their operator would delete their data. You lack the permission to check that, and whether it is among these: {names}."
     context.terminal.print_line(style_yellow(warning))
     try:
@@ -87,8 +86,9 @@ def _confirm_privileged_steps(
         steps = list(map(_skip_if_from_outside, steps))
     if context.options.dry_run:
         return plan._replace(steps=steps)
+    review = format_command("changes", plan.names.describe(next(iter(found))))
     context.terminal.print_line(
-        f"Somebody could have forged the copies of the privileged objects, so undo asks first. To see the first copy, run: {_format_review_command(next(iter(found)))}"
+        f"Somebody could have forged the copies of the privileged objects, so undo asks first. To see the first copy, run: {review}"
     )
     question = "Do you recognise these objects, and want them as they were?"
     try:
@@ -118,7 +118,7 @@ def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation,
     if found:
         heading = "This undo uses your permissions to write privileged objects:"
         context.terminal.print_line(style_yellow(heading))
-        for line in describe_privileged_steps(plan.steps, found):
+        for line in describe_privileged_steps(plan, found):
             context.terminal.print_line(f"  {line}")
     for warning in (*warnings, *grants.describe_privileged_workloads()):
         context.terminal.print_line(style_yellow(sanitize_line(warning)))
@@ -133,13 +133,6 @@ def _skip_if_from_outside(step: UndoStep) -> UndoStep:
     if step.is_from_outside and step.writes:
         return step.skip(StepCause.WITH_PRIVILEGED.of())
     return step
-
-
-def _format_review_command(place: ObjectLocation) -> str:
-    words = [f"{place.qualified_resource}/{place.name}"]
-    if place.namespace:
-        words += ["-n", place.namespace]
-    return sanitize_line(f"{get_program_name()} changes {shlex.join(words)}")
 
 
 def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
@@ -207,7 +200,7 @@ def _confirm_mixed_namespaces(
     others = _list_steps_from_other_namespaces(context, steps, namespace, begun)
     if not others:
         return []
-    names = format_truncated_list([step.place.display_name for step in others], _MAX_LISTED)
+    names = format_truncated_list([plan.names.describe(step.place) for step in others], _MAX_LISTED)
     warning = f"Several namespaces have had the name {get_name(namespace)}. These objects are from another one than the rest, which may have been another team's: {names}."
     context.terminal.print_line(style_yellow(warning))
     skipped = [step.skip(StepCause.OTHER_NAMESPACE.of()) for step in others]

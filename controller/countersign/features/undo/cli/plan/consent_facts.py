@@ -1,11 +1,13 @@
 """Says of each privileged object who deleted it, and what it grants."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
 from countersign.api.names import RBAC
 from countersign.features.undo.cli.plan.belonging import map_roots
+from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.cascades import name_requester
 from countersign.features.undo.history.entry import ObjectLocation
@@ -18,26 +20,29 @@ from countersign.rbac.evaluate import ANY, PolicyRule
 _MAX_RULES: Final = 5
 
 
-def describe_privileged_steps(
-    steps: Sequence[UndoStep], reasons: Mapping[ObjectLocation, str]
-) -> Iterator[str]:
-    """Yields a line for each of the plan's `steps` for which `reasons` says why it is privileged."""
-    roots = map_roots(step.deletions[-1].entry for step in steps if step.deletions)
-    for step in steps:
+def describe_privileged_steps(plan: Plan, reasons: Mapping[ObjectLocation, str]) -> Iterator[str]:
+    """Yields a heading for each reason and requester, and an indented line for each object."""
+    roots = map_roots(step.deletions[-1].entry for step in plan.steps if step.deletions)
+    groups = defaultdict(list)
+    for step in plan.steps:
         if step.place not in reasons:
             continue
-        facts = [f"{step.place.display_name} ({reasons[step.place]})"]
+        heading = f"Because {reasons[step.place]}"
         if step.deletions:
             deletion = step.deletions[-1].entry
             if not deletion.author:  # Kubernetes has deleted it with its owner or namespace.
                 deletion = roots.get(deletion.uid, deletion)
-            facts.append(f"deleted by {name_requester(deletion)}")
+            heading += f" (deleted by {name_requester(deletion)})"
         elif step.changes:
-            facts.append(f"changed by {name_requester(step.changes[-1].entry)}")
+            heading += f" (changed by {name_requester(step.changes[-1].entry)})"
+        line = plan.names.describe(step.place)
         if step.place.group == RBAC and step.wanted:
             with suppress(*MALFORMED_DATA_ERRORS):  # The API server rejects a malformed copy.
-                facts.append(_describe_grant(step))
-        yield sanitize_line("; ".join(facts))
+                line += f" {_describe_grant(step)}"
+        groups[heading].append(f"  {sanitize_line(line)}")
+    for heading, lines in groups.items():
+        yield f"{sanitize_line(heading)}:"
+        yield from lines
 
 
 def _describe_grant(step: UndoStep) -> str:

@@ -293,9 +293,14 @@ def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
     A new installation counts from revision 1 again. So it shows as a name conflict (`DIFFERS`):
     a deleted revision's name now belongs to a revision with other contents.
     """
-    conflicts = [step for step in steps if step.revision and step.action is UndoAction.DIFFERS]
-    reinstalled = {step.release for step in conflicts}
-    return _skip_writes_to_releases(steps, reinstalled, StepCause.REINSTALLED.of())
+    why = StepCause.REINSTALLED.of()
+    steps = list(steps)
+    reinstalled = set()
+    for index, step in enumerate(steps):
+        if step.revision and step.action is UndoAction.DIFFERS:
+            steps[index] = step.skip(why, action=UndoAction.DIFFERS)
+            reinstalled.add(step.release)
+    return _skip_writes_to_releases(steps, reinstalled, why)
 
 
 def skip_with_whole_upgrades(

@@ -132,9 +132,9 @@ def _build_notes(
     notes = {}
     for cause in causes:
         for entry in cascades.expand([cause]):
-            notes[entry.place] = StepCause.WENT_WITH.of(cause.place.display_name)
+            notes[entry.place] = StepCause.WENT_WITH.of(cause.place)
     for cause, need in causes.items():
-        notes[cause.place] = StepCause.NEEDED.of(need.needed_by.display_name, cause.username)
+        notes[cause.place] = StepCause.NEEDED.of(need.needed_by, cause.username)
     return notes
 
 

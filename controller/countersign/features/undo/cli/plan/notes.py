@@ -4,21 +4,45 @@ Code compares causes. Only the functions at the end make sentences, when they ar
 """
 
 from collections.abc import Iterable, Sequence
-from enum import Enum, unique
+from enum import Enum, auto, unique
 from typing import Final, NamedTuple
 
+from countersign.features.undo.cli.read.object_names import ObjectNames
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
 
 
+Detail = str | ObjectLocation | Sequence[str]
+
+
+class Rerun(Enum):
+    """How a remedy repeats the user's command (verify/reruns.py)."""
+
+    SAME = auto()
+    INTO_EXISTING = auto()
+    REPLACE = auto()
+    WAIT = auto()
+
+
+_REPLACE: Final = "To bring back the old version instead (the newer one is saved first), run:"
+_AS_ADMINISTRATOR: Final = "Ask a cluster administrator to run:"
+READ_AGAIN: Final = "Once the API server answers, run:"
+
+
 @unique
 class StepCause(Enum):
-    """Each value is the template of a sentence, and then what the user can do, if anything."""
+    """Each value is the template of a sentence, what the user can do, and the command for that.
 
-    def __init__(self, template: str, remedy: str = "") -> None:
+    Objects are reported together if their sentences are the same up to the colon. A cause that
+    only follows from another has no remedy.
+    """
+
+    def __init__(self, template: str, remedy: str = "", rerun: Rerun | None = None) -> None:
         self.template = template
         self.remedy = remedy
+        self.rerun = rerun
 
     # What a step does
     FIELDS = "{0}"
@@ -38,56 +62,60 @@ class StepCause(Enum):
     USED_BY = "{} needs it"
     COPY_NOT_RESTORED = "its copy is restored only by name, with the command at the end"
     # New objects
-    NEW = "it is new", "To delete it, add --created"
+    NEW = "it is new", "To delete it, add --created."
     NEW_WITH_DATA = (
         "it is new, but may contain other people's data",
-        "Delete it yourself if you are sure",
+        "Delete it yourself if you are sure.",
     )
     NEW_AND_CHANGED = (
         "it is new, but may have been changed since",
-        "Check it, and delete it yourself",
+        "Check it, and delete it yourself.",
     )
-    OWNS_CLAIMS = "deleting it would delete its PVCs", "Delete it yourself if you are sure"
+    OWNS_CLAIMS = "deleting it would delete its PVCs", "Delete it yourself if you are sure."
     MAY_OWN_CLAIMS = (
         "undo cannot read which PVCs would be deleted with it",
-        "Delete it yourself if you are sure",
+        "Delete it yourself if you are sure.",
     )
     # Conflicts
     CHANGED_SINCE = (
-        "these fields do not have the values that the selected changes gave them, so they are not reverted: {}",
-        "Check their current values yourself",
+        "some of its fields have other values by now, and are not reverted: {}",
+        "Check the current values of those fields yourself.",
     )
-    NAME_TAKEN = (
-        "a newer object has its name and differs in {}",
-        "To save and replace it, add --replace",
-    )
+    NAME_TAKEN = "a newer object has its name: it differs in {}", _REPLACE, Rerun.REPLACE
     CLUSTER_NAME_TAKEN = (
-        "a newer object has its name and differs in {}",
-        "undo replaces no cluster-scoped object, so correct those fields yourself",
+        "a newer object has its name: it differs in {}",
+        "undo replaces no cluster-scoped object, so correct those fields yourself.",
     )
     NOT_FOUND = (
         "it was not found, and the selected changes do not include its deletion",
-        "If `changes` lists none either, recreate it from your own manifests",
+        "If `changes` lists no deletion either, recreate it from your own manifests.",
     )
-    MAY_DELETE_DATA = "Kubernetes could delete data if this were reverted: {}"
-    IMMUTABLE = "it is immutable", "To save it, delete it and create it again, add --replace"
+    MAY_DELETE_DATA = (
+        "Kubernetes could delete data if this were reverted: {}",
+        "Save the data, and change those fields yourself.",
+    )
+    IMMUTABLE = "it is immutable", _REPLACE, Rerun.REPLACE
     IMMUTABLE_FIELDS = (
-        "a newer object has this name, and its immutable fields differ",
-        "To delete it and restore the original, run the same command with --replace",
+        "a newer object has its name: its immutable fields differ",
+        _REPLACE,
+        Rerun.REPLACE,
     )
-    CANNOT_SHRINK = "a volume cannot shrink"
+    CANNOT_SHRINK = "a volume cannot shrink", "Keep the larger size, and put it in your manifests."
     NAMESPACE_RECREATED = (
         "its namespace has been created again",
-        "To restore into it, add --into-existing",
+        "To restore into the new namespace, whose users can then read the data, run:",
+        Rerun.INTO_EXISTING,
     )
     OTHER_NAMESPACE = (
         "it is from another namespace of this name",
-        "To restore it into this one, add --into-existing. To go on without it, add --except KIND/NAME",
+        "To restore into this namespace, whose users can then read the data, run:",
+        Rerun.INTO_EXISTING,
     )
     WITH_NAMESPACE = "undo stops unless it may restore into namespace {}"
     PRIVILEGED = (
-        "it is privileged",
-        "If its previous version is legitimate and should apply today, add --privileged",
+        "it is privileged, and you have not confirmed it",
+        "To be asked about the privileged objects (a script needs --privileged), run in a terminal:",
+        Rerun.SAME,
     )
     WITH_PRIVILEGED = "it returns only with the privileged objects"
     # Deletions that have stopped halfway
@@ -95,144 +123,143 @@ class StepCause(Enum):
     WOULD_FINISH_DELETION = "it could start an operator that finishes deleting {}, with the data"
     MAY_FINISH_DELETION = (
         "undo cannot check whether it would start an operator that finishes deleting {}: {}",
-        "Ask a cluster administrator whether they are terminating. If not, add --finish-deletions",
+        "Ask a cluster administrator whether those are terminating. If not, add --finish-deletions.",
     )
     # Missing knowledge
-    COPY_LOST = "its previous version is not available: {}"
+    COPY_LOST = (
+        "its previous version is not available: {}",
+        "Unless a cluster administrator can restore it, use your own manifests or backups.",
+    )
     NO_COPY = (
         "the history has no copy of it",
-        "Unless it still exists, recreate it from your own manifests or backups",
+        "Unless it still exists, recreate it from your own manifests or backups.",
     )
     MALFORMED = (
         "its contents or its history entries are malformed",
-        "Restore it from your own manifests",
+        "Restore it from your own manifests or backups.",
     )
-    UNREADABLE = "you may not read it, but a cluster administrator can"
-    READ_FAILED = "it cannot be read: {}"
-    DEPENDS_ON_UNREAD = "its step depends on {}, which cannot be read"
+    UNREADABLE = "you may not read it", _AS_ADMINISTRATOR, Rerun.SAME
+    READ_FAILED = "it cannot be read: {}", READ_AGAIN, Rerun.SAME
+    DEPENDS_ON_UNREAD = "its step depends on {}, which cannot be read", READ_AGAIN, Rerun.SAME
     # Helm
     NEW_IN_RELEASE = "it is new in the Helm release {}"
-    NEW_IN_RELEASE_WITH_DATA = "it is new, but may hold data", "To delete it, add --created"
+    NEW_IN_RELEASE_WITH_DATA = "it is new, but may hold data", "To delete it, add --created."
     RELEASE_UNREADABLE = "the revisions of the Helm release {} cannot be read"
     LATER_REVISION = (
         "the Helm release {} has a later revision, which is not among the selected changes"
     )
     LEFT_TO_OWNER = (
         "revision {} is not reverted",
-        "Ask the release's owner to deploy the right version with their own permissions, because Helm acts on stored revisions that the namespace's users can write",
+        "Ask the release's owner to deploy the right version with their own permissions, because Helm acts on stored revisions that the namespace's users can write.",
     )
     REINSTALLED = (
         "its Helm release has been installed again",
-        "To save and replace that release, add --replace",
+        "Ask the release's owner to check that the new installation has the old values.",
     )
     UPGRADE_SKIPPED = "another object of its Helm upgrade is skipped"
     # Volumes
     VOLUME_GONE = (
-        "its PersistentVolume {} no longer exists",
-        "Unless your storage system still has the disk, restore the data from your own backups",
+        "its disk is gone: PersistentVolume {} no longer exists",
+        "Unless your storage system still has the disk, restore the data from your own backups. To restore its workloads, create a new PVC, and skip this one with --except.",
     )
     VOLUME_NOT_RETAINED = (
-        "its PersistentVolume {} exists, but Countersign does not retain it for this PVC",
-        "Create a PVC and bind it to that volume yourself",
+        "Countersign does not retain its disk: PersistentVolume {} still exists",
+        "Create a PVC, and bind it to that volume yourself. Then run:",
+        Rerun.SAME,
     )
     CLAIM_TAKEN = (
-        "a newer PVC has this name. The original volume {} is retained until {}",
-        "To switch the PVC to the original volume, run the same command with --replace",
+        "a newer PVC has this name: the original volume {} is retained until {}",
+        _REPLACE,
+        Rerun.REPLACE,
     )
-    BOUND_ELSEWHERE = (
-        "the PVC was bound to a new volume first",
-        "To switch the PVC to the original volume, run the same command with --replace",
-    )
+    BOUND_ELSEWHERE = "it was bound to a new volume first", _REPLACE, Rerun.REPLACE
     # Writing
-    ERROR = "{}"
-    FORBIDDEN = "{}", "Ask a cluster administrator to run the same command"
+    ERROR = (
+        "its step failed: {}",
+        "Fix the error, or skip the object with --except. Then run:",
+        Rerun.SAME,
+    )
+    FORBIDDEN = "you lack the permission: {}", _AS_ADMINISTRATOR, Rerun.SAME
     NOT_SAVED = (
         "its current contents cannot be saved first: {}",
-        "Copy them yourself if you need them, then run the same command with --accept-loss, which loses them permanently",
+        "Copy them yourself if you need them. To lose them permanently, add --accept-loss to:",
+        Rerun.SAME,
     )
     DEPENDENTS_UNKNOWN = (
         "what would be deleted with it cannot be listed and saved: {}",
-        "To replace it anyway, add --accept-loss",
+        "To replace it anyway, add --accept-loss to:",
+        Rerun.SAME,
     )
     NOT_REPLACED = "replacing it would delete {}"
     LOSES_CLAIMS = (
         "that would also delete PVC {}, which this undo does not replace",
-        "Copy any data that you need, and delete that PVC yourself. Then run the same command again",
+        "Copy any data that you need, and delete that PVC yourself. Then run:",
+        Rerun.SAME,
     )
     NOT_RETAINED = (
         "the newer volume {} does not keep the reclaim policy Retain",
-        "Stop whatever resets it, then run the same command again",
+        "Stop whatever resets it. Then run:",
+        Rerun.SAME,
     )
     PODS_DENIED = (
         "its pods could not start: {}",
-        "Change the live workload yourself, within the namespace's Pod Security level",
+        "Change the live workload yourself, within the namespace's Pod Security level.",
     )
     NOT_ACCEPTED = "its previous version would not be accepted: {}"
     STILL_TERMINATING = (
         "it is still terminating after two minutes",
-        "Remove what blocks its deletion, then run the same command again",
+        "Remove what blocks its deletion. Then run:",
+        Rerun.SAME,
     )
     NO_NAMESPACE = "its namespace could not be created"
     NO_DEFINITION = "its CRD is not restored"
-    NO_SERVICE = "without {}, it would block the requests that it matches", "Restore that first"
+    NO_SERVICE = (
+        "without {}, it would block the requests that it matches",
+        "Once that Service is back, run:",
+        Rerun.SAME,
+    )
     NO_PODS = (
         "without the pods of {}, it would block the requests that it matches",
-        "Run the same command again once they exist",
+        "Once those pods can start, run:",
+        Rerun.SAME,
     )
-    NO_DATA = (
-        "it would start without the data of PVC {}",
-        "Run the same command again once that PVC can be restored. If its disk is gone, skip the PVC with --except, and create an empty one",
-    )
-    UNRESTRICTED = (
-        "its pods would start without {}",
-        "Fix the error for that object above, or skip it with --except",
-    )
+    NO_DATA = "it would start without the data of PVC {}"
+    UNRESTRICTED = "its pods would start without {}"
     UNFINISHED = "it exists, but its controller will not manage it yet: {}"
     # Reading back
-    NOT_VERIFIED = (
-        "you do not have permission to read it",
-        "Ask a cluster administrator to run the same command",
-    )
+    NOT_VERIFIED = "you do not have permission to read it", _AS_ADMINISTRATOR, Rerun.SAME
     DELETED_AGAIN = (
         "something deleted it again as soon as it was restored",
-        "Stop the GitOps tool, operator or cleaner that deletes it, then run the same command again",
+        "Stop the GitOps tool, operator or cleaner that deletes it. Then run:",
+        Rerun.SAME,
     )
-    STILL_EXISTS = "it still exists after its deletion", "Run the same command again"
+    STILL_EXISTS = "it still exists after its deletion", "To try again, run:", Rerun.SAME
     MUTATED = (
         "it differs from its previous version after it was written",
-        "If a controller or an admission webhook changes it, fix it there",
+        "If a controller or an admission webhook changes it, fix it there.",
     )
-    STILL_DIFFERS = (
-        "it still differs from its previous version",
-        "Run the same command again, or fix it with kubectl edit",
-    )
+    STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
 
-    def of(self, *details: str | Sequence[str]) -> "StepNote":
+    def of(self, *details: Detail) -> "StepNote":
         return StepNote(self, details)
 
 
 class StepNote(NamedTuple):
     cause: StepCause
-    details: tuple[str | Sequence[str], ...]
+    details: tuple[Detail, ...]
 
-    @property
-    def text(self) -> str:
-        """The note without its remedy."""
-        return self.cause.template.format(*map(_format_detail, self.details))
+    def describe(self, names: ObjectNames) -> str:
+        return self.cause.template.format(*(_format_detail(part, names) for part in self.details))
 
 
-def describe_notes(notes: Iterable[StepNote]) -> str:
-    """Each note is followed by its remedy."""
-    return "; ".join(map(_describe_note, notes))
+def describe_notes(notes: Iterable[StepNote], names: ObjectNames) -> str:
+    """Returns one line, without the remedies."""
+    return "; ".join(" ".join(note.describe(names).split()) for note in notes)
 
 
-def _describe_note(note: StepNote) -> str:
-    if note.cause.remedy:
-        return f"{note.text}. {note.cause.remedy}"
-    return note.text
-
-
-def _format_detail(detail: str | Sequence[str]) -> str:
+def _format_detail(detail: Detail, names: ObjectNames) -> str:
     if isinstance(detail, str):
         return detail.removesuffix(".")
+    if isinstance(detail, ObjectLocation):
+        return names.describe(detail)
     return format_truncated_list(detail, _MAX_LISTED)

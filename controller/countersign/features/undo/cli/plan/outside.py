@@ -71,7 +71,7 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
     notes = {}
     for cause in causes:
         for entry in cascades.expand([cause]):
-            notes[entry.place] = StepCause.WENT_WITH.of(cause.place.display_name)
+            notes[entry.place] = StepCause.WENT_WITH.of(cause.place)
     planned = {step.place.key for step in draft.steps}
     changes = [
         change

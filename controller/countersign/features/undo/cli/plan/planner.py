@@ -12,10 +12,11 @@ from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_op
 from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
-from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.plan.step import UndoStep, name_objects
 from countersign.features.undo.cli.plan.unreadable import skip_dependents_of_failed_reads
 from countersign.features.undo.cli.plan.volumes import refuse_replacements_that_lose_claims
 from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
@@ -38,6 +39,7 @@ class Plan(NamedTuple):
     blockers: Blockers = Blockers()
     left_deleted: Mapping[ObjectLocation, HistoryEntry] = MappingProxyType({})
     """The application's cluster-scoped objects that another person has deleted (belonging.py)."""
+    names: ObjectNames = ObjectNames()
 
     @property
     def has_work(self) -> bool:
@@ -80,6 +82,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
         complete,
         blockers,
         draft.left_deleted,
+        name_objects(draft.steps),
     )
 
 

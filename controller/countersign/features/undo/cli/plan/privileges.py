@@ -143,7 +143,9 @@ def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
         if row.evaluator and not access.is_readable:
             return "you may not list roles, so its permissions are unknown"
         if row.evaluator is None or row.evaluate_request(_build_rule_context(access, row, request)):
-            return f"it could give access or delete data, according to the rule {row.name}"
+            if row.account:
+                return "it gives access to a ServiceAccount that agents may not use"
+            return "it could give access or delete data"
     return ""
 
 

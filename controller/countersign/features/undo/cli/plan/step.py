@@ -13,6 +13,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.presence import Unreadable, is_server_error
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
@@ -21,7 +22,7 @@ from countersign.kube.document import JsonObject, get_uid
 
 
 class UndoAction(Enum):
-    """The values are what the plan shows."""
+    """The plan shows the values of those that write, and of STAYS."""
 
     RESTORE = "restore"  # create a deleted object again
     REVERT = "revert"  # give fields of the live object their old values
@@ -129,8 +130,9 @@ class UndoStep(NamedTuple):
         return self._replace(action=action, notes=notes)
 
     def skip(self, *obstacles: StepNote, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
-        """Returns the step with these obstacles in place of its notes and earlier obstacles.
-
-        By default, the plan then shows it as "cannot undo", and not as "skip" (STAYS).
-        """
+        """Returns the step with these obstacles in place of its notes and earlier obstacles."""
         return self._replace(action=action, notes=(), obstacles=obstacles)
+
+
+def name_objects(steps: Sequence[UndoStep]) -> ObjectNames:
+    return ObjectNames((step.place, step.live or step.wanted) for step in steps)

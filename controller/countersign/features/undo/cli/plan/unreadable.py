@@ -56,5 +56,5 @@ def _find_effects(
 
 def _skip_if_it_writes(step: UndoStep, cause: ObjectLocation | None) -> UndoStep:
     if cause and step.writes:
-        return step.skip(StepCause.DEPENDS_ON_UNREAD.of(cause.display_name))
+        return step.skip(StepCause.DEPENDS_ON_UNREAD.of(cause))
     return step

@@ -164,7 +164,7 @@ def refuse_replacements_that_lose_claims(
     danger = find_claims_lost_by_replacing(cluster, group)
     if danger is None:
         return list(steps)
-    reasons = (StepCause.NOT_REPLACED.of(danger[0].place.display_name), danger[1])
+    reasons = (StepCause.NOT_REPLACED.of(danger[0].place), danger[1])
     places = {step.place for step in group}
     return [step.skip(*reasons) if step.place in places else step for step in steps]
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.printed_commands import format_kubectl
 from countersign.features.undo.cli.read.claims import mounts_claim
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation
@@ -44,7 +45,7 @@ def explain_blocked_deletions(
                     cluster, ObjectLocation("", "v1", CLAIMS, namespace, name)
                 )
         for pod in pods:
-            yield f"Pod {pod} still uses PVC {name}. To continue, run in another terminal: kubectl -n {namespace} delete pod {pod}"
+            yield f"Pod {pod} still uses PVC {name}. To continue, run in another terminal: {format_kubectl('-n', namespace, 'delete', 'pod', pod)}"
         finalizers = get_list(document, "metadata", "finalizers")
         if pods:
             continue

@@ -4,8 +4,10 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
+from countersign.features.undo.cli.read.object_names import is_printed_name_of
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kind_names import may_be_kind_of
 from countersign.kube.errors import CountersignError
 
 _KIND_SHORT_NAMES: Final = {
@@ -38,7 +40,7 @@ class UnknownNameError(CountersignError):
 
 def build_unknown_name_error(name: str) -> UnknownNameError:
     return UnknownNameError(
-        f"No recorded change or retained deletion matches {name!a}. Check the name: `{get_program_name()} undo` lists restorable deletions, and `{get_program_name()} changes` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
+        f"No recorded change or retained deletion matches {name!a}. Check the name: `{format_command('undo')}` lists restorable deletions, and `{format_command('changes')}` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
     )
 
 
@@ -78,12 +80,14 @@ def is_name_of_entry(name: str, entry: HistoryEntry) -> bool:
 
 
 def is_name_of_object(name: str, location: ObjectLocation) -> bool:
-    """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object."""
+    """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object, or its name as printed."""
+    if " " in name and is_printed_name_of(name, location):
+        return True
     kind, _, rest = name.partition("/")
     word, _, group = kind.lower().partition(".")
     word = _KIND_SHORT_NAMES.get(word, word)
     return name == location.namespaced_name or (
         rest == location.name
         and group in ("", location.group)
-        and location.resource in (word, f"{word}s", f"{word}es", f"{word[:-1]}ies")
+        and may_be_kind_of(word, location.resource)
     )

@@ -8,6 +8,7 @@ from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kind_names import guess_resource
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 
 _NAME: Final = "[a-z0-9][-.a-z0-9]{0,252}"
@@ -52,7 +53,7 @@ class ServedKinds:
                 return ObjectLocation(
                     group, version, get_string(spec, "names", "plural"), home, name
                 )
-        return ObjectLocation(group, version, _guess_plural(kind.lower()), namespace, name)
+        return ObjectLocation(group, version, guess_resource(kind), namespace, name)
 
     def serves(self, place: ObjectLocation) -> bool:
         with suppress(KubectlError):
@@ -147,11 +148,3 @@ def _read_document(cluster: KubectlClient, path: str) -> JsonObject:
 
 
 _read_document_once: Final = cache(_read_document)
-
-
-def _guess_plural(singular: str) -> str:
-    if singular.endswith(("s", "x", "ch", "sh")):
-        return f"{singular}es"
-    if re.search("[^aeiou]y$", singular):
-        return f"{singular[:-1]}ies"
-    return f"{singular}s"

@@ -1,15 +1,17 @@
-"""Prints a verdict: its findings, one line that sums it up, and what to do next."""
+"""Prints a verdict: each cause once, one line that sums it up, and what to do next."""
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import timedelta
 from itertools import groupby
 from typing import Final
 
 from countersign.cli.terminal import Terminal, style_green, style_yellow
+from countersign.features.undo.cli.plan.notes import Rerun
+from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.verdict import (
     NEED_CAUSES,
-    STEP_CAUSES,
     FindingCause,
     UndoFinding,
     UndoVerdict,
@@ -18,49 +20,84 @@ from countersign.kube.durations import render_duration
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 3
-_PRINTED_EARLIER: Final = (FindingCause.BLOCKED, FindingCause.WRITE_FAILED)
-"""The plan shows the first kind, and the second is printed when it happens."""
-_REMEDY_BELOW: Final = (FindingCause.ABSENT_FROM_RELEASE, FindingCause.ALSO_MEANT)
-"""Their remedy has a line of its own, and is printed once for all findings that share it."""
+
+
+def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
+    """A warning is followed by its remedy. Those of failures come last (`print_next_steps`)."""
+    steps = [finding for finding in findings if finding.cause is FindingCause.NOT_UNDONE]
+    others = [finding for finding in findings if finding.cause is not FindingCause.NOT_UNDONE]
+    lines: list[str] = []
+    for cause, group in _group(steps, lambda finding: finding.description).items():
+        lines += _describe_steps(cause, group)
+    for remedy, adjacent in groupby(others, lambda found: "" if found.is_next else found.remedy):
+        descriptions = [finding.description for finding in adjacent]
+        separator = "\n" if len(descriptions) > 1 else " "
+        lines.append(separator.join(filter(None, [*descriptions, remedy])))
+    for line in filter(None, lines):
+        terminal.print_line(style_yellow(line))
+
+
+def _describe_steps(cause: str, findings: Sequence[UndoFinding]) -> Iterator[str]:
+    if len(findings) == 1:
+        yield _add_detail(f"Cannot undo {findings[0].subject}, because {cause}", findings[0].detail)
+        return
+    yield f"Cannot undo {len(findings)} objects, each because {cause}:"
+    for detail, group in _group(findings, lambda finding: finding.detail).items():
+        yield _add_detail(f"  {', '.join(sorted(finding.subject for finding in group))}", detail)
+
+
+def _add_detail(line: str, detail: str) -> str:
+    return f"{line}: {detail}." if detail else f"{line}."
 
 
 def print_forecast(terminal: Terminal, verdict: UndoVerdict) -> None:
-    _print_findings(terminal, verdict.findings)
-    totals = f"{verdict.restored} to restore"
-    if verdict.deleted:
-        totals += f", {verdict.deleted} to delete"
-    blocked = verdict.select(*STEP_CAUSES)
-    terminal.print_line(
-        f"Dry run: {totals}, {len(blocked)} that cannot be undone{_describe_other_failures(verdict)}. Nothing was changed."
-    )
+    counts = {
+        "to restore": verdict.restored,
+        "to delete": verdict.deleted,
+        "that cannot be undone": len(verdict.select(FindingCause.NOT_UNDONE)),
+    }
+    terminal.print_line(f"Dry run: {_sum_up(counts, verdict)}. Nothing was changed.")
 
 
-def print_verdict(terminal: Terminal, selection: Selection, verdict: UndoVerdict) -> None:
+def print_verdict(
+    terminal: Terminal, selection: Selection, plan: Plan, verdict: UndoVerdict
+) -> None:
     is_in_doubt = verdict.failures or verdict.select(FindingCause.NOT_COMPARED)
     is_anything_back = verdict.restored or verdict.unchanged
     if selection.kind is SelectionKind.DELETION and is_anything_back and not is_in_doubt:
-        record = selection.records[0]
-        target = record.target_description
-        sentence = f"{target[:1].upper()}{target[1:]} is restored."
-        if target.startswith(record.target.resource):  # Only its plural is known.
-            sentence = f"The deletion of {record.target.display_name} is undone."
-        terminal.print_line(style_green(sentence))
-    _print_findings(terminal, verdict.findings)
-    left = [finding.subject for finding in verdict.select(*STEP_CAUSES)]
-    totals = f"{verdict.restored} restored"
-    if verdict.deleted:
-        totals += f", {verdict.deleted} deleted"
-    totals += f", {verdict.unchanged} already in their previous state, {verdict.skipped} skipped, {len(left)} not undone"
-    if left:
-        totals += f" ({format_truncated_list(left, _MAX_LISTED)})"
+        target = plan.names.describe(selection.records[0].target)
+        terminal.print_line(style_green(f"{target} is restored."))
+    counts = {
+        "restored": verdict.restored,
+        "deleted": verdict.deleted,
+        "already in their previous state": verdict.unchanged,
+        "skipped": verdict.skipped,
+        "not undone": len(verdict.select(FindingCause.NOT_UNDONE)),
+    }
+    heading = "Result" if plan.has_work else "Nothing was changed"
     style = style_yellow if verdict.failures else style_green
-    terminal.print_line(style(f"{totals}{_describe_other_failures(verdict)}."))
+    terminal.print_line(style(f"{heading}: {_sum_up(counts, verdict)}."))
+
+
+def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
+    """It adds a sentence about the failures that no count shows."""
+    totals = ", ".join(f"{count} {what}" for what, count in counts.items() if count)
+    totals = totals or "no object to restore"
+    causes = {finding.cause for finding in verdict.failures}
+    causes -= {FindingCause.NOT_UNDONE, FindingCause.STUCK, FindingCause.NO_SERVICE}
+    if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED]):
+        return f"{totals}. Something stays lost (see above)"
+    if causes.intersection(NEED_CAUSES):
+        return f"{totals}. The restored objects lack something that they need (see above)"
+    if causes:
+        return f"{totals}. Something could not be checked (see above)"
+    return totals
 
 
 def print_readiness(terminal: Terminal, verdict: UndoVerdict, timeout: timedelta) -> None:
     """Prints what `--wait` has added to a verdict that was printed before."""
     unready = verdict.select(FindingCause.NOT_READY)
-    _print_findings(terminal, unready)
+    print_findings(terminal, unready)
     summary = f"Workloads ready: {verdict.awaited - len(unready)} of {verdict.awaited}"
     if not verdict.awaited:
         summary = "No workload was restored or reverted, so there is none to wait for"
@@ -69,46 +106,28 @@ def print_readiness(terminal: Terminal, verdict: UndoVerdict, timeout: timedelta
     terminal.print_line(style_yellow(f"{summary}.") if verdict.failures else f"{summary}.")
 
 
-def print_next_step(terminal: Terminal, verdict: UndoVerdict) -> None:
-    """After a failure, the last line says what to do."""
-    if not verdict.failures:
-        return
-    finding = verdict.next_step
-    if all(failure.cause is FindingCause.NOT_READY for failure in verdict.failures):
-        line = "Next: to wait again, run the same command."
-    elif finding is None:
-        line = "Next: fix the errors above, then run the same command again. To skip an object, add --except KIND/NAME."
-    elif finding.subject:
-        line = f"Next, for {finding.subject}: {finding.remedy}"
-    else:
-        line = f"Next: {finding.remedy}"
-    terminal.print_line(style_yellow(line))
+def print_next_steps(
+    terminal: Terminal, verdict: UndoVerdict, format_rerun: Callable[[Rerun], str]
+) -> None:
+    """Prints each remedy once. Those that repeat the command come after what must precede it."""
+    steps = verdict.next_steps
+    has_several = len({finding.remedy for finding in steps}) > 1
+    for rerun in (None, *Rerun):
+        own = [finding for finding in steps if finding.rerun is rerun]
+        for remedy, group in _group(own, lambda finding: finding.remedy).items():
+            subjects = sorted({finding.subject for finding in group} - {""})
+            heading = "Next"
+            if subjects and (has_several or not rerun):
+                heading = f"Next, for {format_truncated_list(subjects, _MAX_LISTED)}"
+            terminal.print_line(style_yellow(f"{heading}: {remedy}"))
+            if rerun:
+                terminal.print_line(f"  {format_rerun(rerun)}")
 
 
-def _describe_other_failures(verdict: UndoVerdict) -> str:
-    """Returns a sentence about the failures that no count of steps shows, or "" if there are none."""
-    causes = {finding.cause for finding in verdict.failures}
-    causes -= {*STEP_CAUSES, FindingCause.STUCK}
-    if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED]):
-        return ". Something stays lost (see above)"
-    if causes.intersection(NEED_CAUSES):
-        return ". The restored objects lack something that they need (see above)"
-    if causes:
-        return ". Something could not be checked (see above)"
-    return ""
-
-
-def _print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
-    lines = []
-    for (cause, remedy), group in groupby(
-        findings, lambda finding: (finding.cause, finding.remedy)
-    ):
-        descriptions = [finding.description for finding in group]
-        if cause in _REMEDY_BELOW:
-            lines += [*descriptions, remedy]
-        elif cause is FindingCause.STUCK:  # Its remedy is the last line.
-            lines += descriptions
-        elif cause not in _PRINTED_EARLIER:
-            lines += [f"{description} {remedy}".strip() for description in descriptions]
-    for line in filter(None, lines):
-        terminal.print_line(style_yellow(line))
+def _group(
+    findings: Iterable[UndoFinding], get_key: Callable[[UndoFinding], str]
+) -> dict[str, list[UndoFinding]]:
+    groups = defaultdict(list)
+    for finding in findings:
+        groups[get_key(finding)].append(finding)
+    return groups

@@ -6,9 +6,8 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
-from countersign.features.undo.cli.plan.notes import describe_notes
 from countersign.features.undo.cli.plan.planner import Plan
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.report.approvers import describe_who_approved_changes
 from countersign.features.undo.cli.report.deletions import (
@@ -18,19 +17,18 @@ from countersign.features.undo.cli.report.deletions import (
     format_volume_lines,
 )
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.times import format_time
 from countersign.presentation.request_view import RequestView
+from countersign.presentation.text import format_count
 
-_LOSSES: Final = (
-    FindingCause.DATA_LOST,
-    FindingCause.OBJECTS_LOST,
-    FindingCause.UNDEPLOYED,
-    FindingCause.METADATA_LOST,
-    FindingCause.BARE_CLAIM,
-)
+_ADDED: Final = {
+    JoinReason.IN_HELM_UPGRADE: "it is part of the same Helm upgrade",
+    JoinReason.DISK_OF_OBJECT: "it has the data of a restored object",
+    JoinReason.NAMESPACE_OF_DISK: "a restored PVC needs it",
+}
+"""Why an object is in the plan although nobody asked for it, where no note of its step says so."""
 _Row = tuple[str, Sequence[Part]]
 
 
@@ -38,7 +36,6 @@ class PlanDetails(NamedTuple):
     """What is printed about a plan besides its steps."""
 
     now: datetime
-    gaps: Sequence[UndoFinding]
     records: Sequence[DeletionRecord]
     requests: Sequence[RequestView]
     """The executed change requests. They and `records` say who has approved the changes."""
@@ -47,12 +44,13 @@ class PlanDetails(NamedTuple):
 
 
 def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
-    """Prints a table of the steps that have something to do or to report.
+    """Prints a table of the steps that write, or that leave their object alone by design.
 
-    If the user has named a deletion or disks, a summary comes first. The table then leaves out the
-    objects that are simply restored, without a note.
+    If the user has named a deletion or disks, a summary comes first. The table then has only what
+    needs a note, such as what the plan adds to the deletion.
     """
-    steps = [step for step in plan.steps if step.action is not UndoAction.NOTHING]
+    notes = {step.place: _explain_step(step, selection, plan, details) for step in plan.steps}
+    steps = [step for step in plan.steps if step.writes or _is_left_alone(step)]
     if selection.kind is not SelectionKind.CHANGES:
         title = "retained disks"
         if selection.kind is SelectionKind.DELETION:
@@ -60,24 +58,28 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         terminal.print_line(style_bold(f"Restore {title}"))
         terminal.print_titled_rows(_summarize(selection, plan, details))
         steps = [
-            step for step in steps if step.action is not UndoAction.RESTORE or _list_notes(step)
+            step for step in steps if step.action is not UndoAction.RESTORE or notes[step.place]
         ]
     rows = []
+    previous = ""
     for step in steps:
         action = step.action.value if step.writes else style_yellow(step.action.value)
-        notes = _list_notes(step)
-        if step.writes and selection.kind is SelectionKind.CHANGES:
-            entries = [change.entry for change in step.changes]
-            notes.append(describe_who_approved_changes(entries, details.records, details.requests))
-        rows.append((action, step.place.display_name, "; ".join(filter(None, notes))))
+        note = notes[step.place]
+        rows.append(
+            (
+                action,
+                plan.names.describe(step.place),
+                "likewise" if note and note == previous else note,
+            )
+        )
+        previous = note
     if rows:
         terminal.print_table(("STEP", "OBJECT", "NOTE"), rows)
 
 
 def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
     record = selection.records[0]
-    lost = [gap.subject for gap in details.gaps if gap.cause in _LOSSES]
-    lost += record.kinds_not_copied
+    lost = list(record.kinds_not_copied)
     if selection.kind is SelectionKind.DISKS:
         lost.append("everything else, such as workloads and Secrets")
     else:
@@ -85,7 +87,11 @@ def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterat
         age = describe_time_since_deletion(record, entries, details.volumes, details.now)
         yield "Deleted", [f"{age} by {record.requester}"]
         yield "Approved by", [describe_approvers(record)]
-    yield "Restores", _list_contents(selection.records, plan.steps)
+    contents = [step for step in plan.steps if not _find_separate_deleter(step, selection)]
+    lines = _list_contents(selection.records, contents)
+    if added := sum(step.writes for step in plan.steps) - sum(step.writes for step in contents):
+        lines.append(f"{format_count(added, 'object')} from other deletions (see below)")
+    yield "Restores", lines
     yield "Not restorable", list(map(style_red, lost))
     yield "Retained until", [format_time(min(selected.until for selected in selection.records))]
 
@@ -118,11 +124,36 @@ def _list_claims(records: Sequence[DeletionRecord], steps: Sequence[UndoStep]) -
     return lines + [f"PVC {claim}" for claim in sorted(without_volume)]
 
 
-def _list_notes(step: UndoStep) -> list[str]:
-    notes = [describe_notes([*step.notes, *step.obstacles])]
+def _is_left_alone(step: UndoStep) -> bool:
+    return step.action is UndoAction.STAYS and not step.obstacles
+
+
+def _find_separate_deleter(step: UndoStep, selection: Selection) -> str:
+    """Returns who has deleted the object by a request of its own, beside the named deletion."""
+    if selection.kind is not SelectionKind.DELETION or step.is_claim or not step.deletions:
+        return ""
+    deletion = step.deletions[-1]
+    is_target = deletion.entry.uid == selection.records[0].target_uid
+    if is_target or deletion.is_from_operator or deletion.entry.terminating:
+        return ""
+    return deletion.entry.author
+
+
+def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:
+    notes = []
+    for note in step.notes:
+        hint = "" if note.cause.rerun else note.cause.remedy.removesuffix(".")
+        notes.append(f"{note.describe(plan.names)}. {hint}".removesuffix(". "))
+    notes.append(_ADDED.get(step.reason, ""))
+    is_contents = step.reason in (JoinReason.IN_RECORD, JoinReason.IN_CASCADE)
+    if is_contents and (deleter := _find_separate_deleter(step, selection)):
+        notes.append(f"{deleter} deleted it separately, at about the same time")
     overwrites = step.action in (UndoAction.REVERT, UndoAction.REPLACE)
     if overwrites and step.place.qualified_resource == "secrets":
         notes.insert(0, "restores the Secret's previous value")
     if step.writes:
         notes.append(describe_role_binding(step.wanted))
-    return list(filter(None, notes))
+    if step.writes and selection.kind is SelectionKind.CHANGES:
+        entries = [change.entry for change in step.changes]
+        notes.append(describe_who_approved_changes(entries, details.records, details.requests))
+    return "; ".join(filter(None, notes))

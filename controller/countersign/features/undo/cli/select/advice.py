@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -35,15 +35,16 @@ def describe_contents_of_namespace(
         lines += [f"The history has changes of {names}.", advise_on_namespace(name)]
     if deleted:
         names = format_truncated_list(sorted(deleted), _MAX_LISTED)
-        lines.append(f"To restore one deletion, run `{get_program_name()} undo NAME` with: {names}")
+        lines.append(
+            f"To restore one deletion, run `{format_command('undo', 'NAME')}` with: {names}"
+        )
     return "\n".join(lines)
 
 
 def advise_on_namespace(namespace: str) -> str:
-    program = get_program_name()
     return (
-        f"To list what agents changed or deleted in it, run: {program} changes -n {namespace}\n"
-        f"To undo all of that, or a part with --by AGENT or --since TIME, run: {program} undo -n {namespace}"
+        f"To list what agents changed or deleted in it, run: {format_command('changes', '-n', namespace)}\n"
+        f"To undo all of that, or a part with --by AGENT or --since TIME, run: {format_command('undo', '-n', namespace)}"
     )
 
 
@@ -61,5 +62,5 @@ def suggest_matching_filters(reader: HistoryReader, history: History, namespace:
             f"No recorded change matches. Try one of these selections (number of changes): {found}."
         )
     if namespace:
-        return f"No recorded change matches. The history has no change by an agent in namespace {namespace}. To list those in all namespaces, run: {get_program_name()} changes"
+        return f"No recorded change matches. The history has no change by an agent in namespace {namespace}. To list those in all namespaces, run: {format_command('changes')}"
     return "No recorded change matches. The history has no change by an agent."

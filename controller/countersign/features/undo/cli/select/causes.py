@@ -9,7 +9,7 @@ The functions raise CountersignError.
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.read.cascades import (
     is_housekeeping,
@@ -80,7 +80,7 @@ def describe_choice(namesakes: Sequence[HistoryEntry], causes: Sequence[HistoryE
     ]
     older = [entry for entry in namesakes[:-1] if entry.place == namesakes[-1].place]
     notes += [
-        f"To restore it as it was deleted at {format_time(entry.at)} instead, run: {get_program_name()} undo {entry.name}"
+        f"To restore it as it was deleted at {format_time(entry.at)} instead, run: {format_command('undo', entry.name)}"
         for entry in older[-_MAX_OLDER:]
     ]
     return notes
@@ -153,4 +153,4 @@ def explain_unselected_deletions(wanted: HistoryFilter, selection: Selection) ->
     deletions = selection.cascades.deletions.values()
     if not any(entry.always and wanted.matches_entry(entry) for entry in deletions):
         return ""
-    return f"The history has deletions by {wanted.by} that are selected only if you give both -n NAMESPACE and --since TIME. `{get_program_name()} undo` lists them."
+    return f"The history has deletions by {wanted.by} that are selected only if you give both -n NAMESPACE and --since TIME. `{format_command('undo')}` lists them."

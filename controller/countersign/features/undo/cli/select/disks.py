@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.read.claims import is_bound
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.kube.document import JsonObject, get_name, get_owner_uids, get_string
@@ -106,7 +106,7 @@ def describe_other_disks(
     named = {record.name for record in find_released_records(records, name)}
     restored = {disk.name for disk in chosen}
     return [
-        f"Also retained: {disk.description}. To restore that disk, run: {get_program_name()} undo {disk.name}"
+        f"Also retained: {disk.description}. To restore that disk, run: {format_command('undo', disk.name)}"
         for disk in disks
         if disk.record.name in named and disk.name not in restored and not disk.is_bound
     ]
@@ -161,4 +161,4 @@ def check_has_own_record(disk: Disk, command: str) -> None:
 
 
 def explain_part_of_deletion(disk: Disk, command: str) -> str:
-    return f"Nothing was changed: the volume {disk.name} is part of the deletion of {disk.record.target_description}. To {command} all of that, run: {get_program_name()} {command} {disk.record.name}"
+    return f"Nothing was changed: the volume {disk.name} is part of the deletion of {disk.record.target_description}. To {command} all of that, run: {format_command(command, disk.record.name)}"

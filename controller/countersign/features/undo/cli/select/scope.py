@@ -1,5 +1,6 @@
 """Reads no more of the history than the arguments can concern. The functions raise KubectlError."""
 
+import re
 from collections.abc import Sequence
 
 from countersign.features.undo.cli.read.history import (
@@ -69,7 +70,8 @@ def _build_scope_of_filter(wanted: HistoryFilter) -> HistoryScope:
 def _guess_namespaces(
     reader: HistoryReader, records: Sequence[DeletionRecord], name: str
 ) -> set[str]:
-    """A name with a slash is taken as NAMESPACE/NAME here."""
+    """A name with a slash is taken as NAMESPACE/NAME here. A kind may stand before it."""
+    name = re.sub("^[^ /]+ ", "", name)
     first, slash, _ = name.partition("/")
     if slash:
         return {first}
@@ -85,7 +87,7 @@ def _guess_namespaces(
 def _may_be_kind_and_name(history: History, records: Sequence[DeletionRecord], name: str) -> bool:
     """`secrets/db` is KIND/NAME, unless something named `db` is known in a namespace `secrets`."""
     first, slash, _ = name.partition("/")
-    if not slash or any(record.display_name == name for record in records):
+    if not slash or " " in first or any(record.display_name == name for record in records):
         return False
     entries = history.list_entries(build_scope([first]))
     return not any(entry.place.namespaced_name == name for entry in entries)

@@ -12,9 +12,10 @@ from typing import Final
 
 from countersign.api.data_owners import GITOPS_KINDS, deletes_data_with_object
 from countersign.api.types import GroupResource
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import read_latest_revisions
+from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import History, build_scope
@@ -28,7 +29,7 @@ from countersign.features.undo.cli.read.presence import (
     is_server_error,
     select_present,
 )
-from countersign.features.undo.cli.verify.verdict import READ_AGAIN, FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import (
@@ -98,9 +99,7 @@ def _compare_release(
         is_present = any(_existed_at(revision, deletion.at) for _, revision in live_revisions)
     if is_present:
         return
-    description = (
-        f"Missing: the Helm release {release}, which {deletion.place.display_name} had deployed."
-    )
+    description = f"Missing: the Helm release {release}, which {plan.names.describe(deletion.place)} had deployed."
     yield UndoFinding(
         release, FindingCause.UNDEPLOYED, description, _advise(nearby, deletion), is_failure=True
     )
@@ -113,14 +112,14 @@ def _is_namespace_name(name: str) -> bool:
 def _compare_inventory(
     context: Context, plan: Plan, deletion: HistoryEntry, deleted: JsonObject
 ) -> Iterator[UndoFinding]:
-    owner = deletion.place.display_name
+    owner = plan.names.describe(deletion.place)
     listed = _list_inventory(ServedKinds(context.cluster), deleted)
     if listed is None:
         yield UndoFinding(
             owner,
             FindingCause.UNDEPLOYED,
             f"undo cannot tell what {owner} had deployed, because its status lists nothing.",
-            f"To see what else was deleted, run: {get_program_name()} undo",
+            f"To see what else was deleted, run: {format_command('undo')}",
             is_failure=True,
         )
         return
@@ -151,7 +150,14 @@ def _find_unreadable(owner: str, live: LiveObjects) -> Iterator[UndoFinding]:
     description = f"Not checked: {owner} had deployed {names}, which cannot be read."
     has_failed = any(map(is_server_error, live.values()))
     remedy = READ_AGAIN if has_failed else "Ask a cluster administrator to check that they exist."
-    yield UndoFinding(names, FindingCause.READ_FAILED, description, remedy, is_failure=has_failed)
+    yield UndoFinding(
+        names,
+        FindingCause.READ_FAILED,
+        description,
+        remedy,
+        is_failure=has_failed,
+        rerun=Rerun.SAME if has_failed else None,
+    )
 
 
 def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocation] | None:
@@ -233,11 +239,11 @@ def _advise(copies: Sequence[HistoryEntry], cause: HistoryEntry) -> str:
             by_namespace[entry.place.effective_namespace].append(entry)
     commands = []
     for namespace, entries in sorted(by_namespace.items(), reverse=True):
-        arguments = " ".join(entry.name for entry in entries)
+        arguments = [entry.name for entry in entries]
         if namespace:
             since = render_time(min(entry.at for entry in entries))
-            arguments = f"-n {namespace} --all-deletions --since {since}"
-        commands.append(f"{get_program_name()} undo {arguments}")
+            arguments = ["-n", namespace, "--all-deletions", "--since", since]
+        commands.append(format_command("undo", *arguments))
     if not commands:
-        return f"{_FROM_BACKUPS} `{get_program_name()} undo` lists any retained disks."
+        return f"{_FROM_BACKUPS} `{format_command('undo')}` lists any retained disks."
     return f"To restore that, run: {'; '.join(commands)}"

@@ -6,12 +6,13 @@ from countersign.api.data_owners import GITOPS_KINDS, describe_data_deleted_with
 from countersign.api.names import MANUAL
 from countersign.api.types import GroupResource
 from countersign.cli.kubectl import KubectlClient
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.decision.undo_window import UNRETAINABLE_KINDS
 from countersign.features.undo.cli.plan.contents import (
     find_claims_without_entries,
     list_objects_without_copies,
 )
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -65,9 +66,10 @@ def _find_gaps_in_history(
     selection: Selection, records: Sequence[DeletionRecord], evicted: Sequence[str]
 ) -> Iterator[UndoFinding]:
     for record in selection.records:
-        for message in record.lost:
-            description = f"Missing from the history, so restore it from your own manifests or backups: {message}"
-            yield UndoFinding(message, FindingCause.NOT_IN_HISTORY, description, is_failure=True)
+        if record.lost:
+            description = f"Missing from the history: {'; '.join(record.lost)}"
+            remedy = "Restore what the history lacks from your own manifests or backups."
+            yield UndoFinding("", FindingCause.NOT_IN_HISTORY, description, remedy, is_failure=True)
     for user in evicted:
         yield UndoFinding(
             "",
@@ -83,7 +85,7 @@ def _find_gaps_in_history(
                 namespace.place.display_name,
                 FindingCause.PARTIAL_NAMESPACE,
                 f"The history has only a part of what was in namespace {namespace.place.name}.",
-                f"Apply the rest from your own manifests or backups. `{get_program_name()} undo` lists any further disks.",
+                f"Apply the rest from your own manifests or backups. `{format_command('undo')}` lists any further disks.",
                 is_failure=True,
             )
 
@@ -103,15 +105,18 @@ def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     for step in steps:
         for deletion in step.unrestored:
             why = "The selected changes created it, but it was not only its creator's work."
-            command = f"{get_program_name()} undo {deletion.entry.name}"
+            words = ["undo", deletion.entry.name]
             if step.wanted or step.live:
                 why = "Another version has its name."
-                command += " --replace"
+                words.append("--replace")
+            remedy = f"To restore this copy, run: {format_command(*words)}"
+            if step.revision and "--replace" in words:
+                remedy = StepCause.REINSTALLED.remedy
             yield UndoFinding(
-                step.place.display_name,
+                f"{step.place.display_name} of {format_time(deletion.entry.at)}",
                 FindingCause.COPY_NOT_RESTORED,
                 f"Not restored: {step.place.display_name} as it was deleted at {format_time(deletion.entry.at)}. {why}",
-                f"To restore this copy, run: {command}",
+                remedy,
                 is_failure=True,
             )
 
@@ -122,7 +127,7 @@ def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
             step.place.display_name,
             FindingCause.DEAD_TOKEN,
             f"The old token in Secret {step.place.namespaced_name} no longer works.",
-            "Kubernetes writes a new one into the restored Secret: give that to whatever logged in with the old one.",
+            "Kubernetes writes a new token into the restored Secret: give that to whatever logged in with the old one.",
             is_failure=True,
         )
     for data in _list_outside_data(steps):
@@ -161,10 +166,9 @@ def _find_unsaved_metadata(
         if record.name not in sources:
             continue
         for part in record.omitted or ():
-            description = (
-                f"Too large to be saved, so add it yourself before you apply any manifest: {part}"
-            )
-            yield UndoFinding(part, FindingCause.METADATA_LOST, description, is_failure=True)
+            description = f"Too large to be saved: {part}"
+            remedy = "Add what was too large yourself, before you apply any manifest."
+            yield UndoFinding("", FindingCause.METADATA_LOST, description, remedy, is_failure=True)
         # That is no failure, because the PVC may have had nothing but labels.
         if record.kind is RecordKind.RELEASED and record.omitted is None:
             yield UndoFinding(

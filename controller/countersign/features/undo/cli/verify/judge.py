@@ -12,7 +12,7 @@ from countersign.features.undo.cli.plan.step import JoinReason, UndoAction
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
 from countersign.features.undo.cli.verify.others import find_other_deletions
-from countersign.features.undo.cli.verify.outside import find_silent_webhooks
+from countersign.features.undo.cli.verify.outside import find_absent_services, find_silent_webhooks
 from countersign.features.undo.cli.verify.readiness import list_unawaited, wait_for_readiness
 from countersign.features.undo.cli.verify.restarts import find_stale_pods
 from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles
@@ -31,18 +31,16 @@ def forecast(
     untried: Sequence[ObjectLocation],
 ) -> UndoVerdict:
     """Returns the verdict of a dry run. It assumes that the `untried` writes succeed."""
-    blocked = [
-        explain_obstacles(step, FindingCause.BLOCKED) for step in plan.steps if step.obstacles
-    ]
     unmet = find_unmet_needs(context.cluster, plan.steps)
     findings = [
-        *blocked,
+        *explain_obstacles(plan.steps, plan.names),
+        *find_absent_services(context, plan, plan.steps),
         *gaps,
         *explain_unmet_needs(context, plan, unmet),
         *find_other_deletions(context, selection, plan),
     ]
     if untried:
-        names = format_truncated_list([place.display_name for place in untried], _MAX_LISTED)
+        names = format_truncated_list(list(map(plan.names.describe, untried)), _MAX_LISTED)
         description = f"Not tried, because earlier steps must come first: {names}."
         findings.append(UndoFinding(names, FindingCause.NOT_TRIED, description))
     writes = [step for step in plan.steps if step.writes and not step.obstacles]
@@ -58,11 +56,9 @@ def judge(
     known: Sequence[UndoFinding],
 ) -> UndoVerdict:
     """Returns the verdict on the applied plan. `known` are the findings from earlier stages."""
-    findings = []
-    for result in results:
-        if not result.is_done:
-            cause = FindingCause.WRITE_FAILED if result.has_failed else FindingCause.NOT_UNDONE
-            findings.append(explain_obstacles(result.remaining, cause))
+    remaining = [result.remaining for result in results]
+    findings = list(explain_obstacles(remaining, plan.names))
+    findings += find_absent_services(context, plan, remaining)
     findings += known
     unmet = verify_needs(context.cluster, plan.steps)
     findings += explain_unmet_needs(context, plan, unmet)
@@ -70,7 +66,7 @@ def judge(
     findings += find_stale_pods(context.cluster, results)
     findings += find_silent_webhooks(context.cluster, results)
     findings += find_other_deletions(context, selection, plan)
-    findings += list_unawaited(results, will_wait=context.options.wait is not None)
+    findings += list_unawaited(results, plan.names, will_wait=context.options.wait is not None)
     done = [result.planned for result in results if result.is_done]
     actions = Counter(step.action for step in done)
     return UndoVerdict(
@@ -98,7 +94,7 @@ def _list_limits(
         yield UndoFinding(
             "",
             FindingCause.ONLY_RECORDED,
-            "This undo covers only what was recorded. That leaves out pods, and deletions while Countersign's webhook was down or slower than one second.",
+            "This undo covers only what was recorded: no pods, and nothing that was deleted while Countersign's webhook was down or slow.",
         )
     if any(record.kinds_not_copied for record in selection.records):
         remedy = 'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'

@@ -6,16 +6,17 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds, check_needs, find_unmet_needs
 from countersign.features.undo.cli.plan.helm_storage import LIMITS
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
 from countersign.features.undo.cli.plan.needs import Need, Relation
+from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import build_scope
-from countersign.features.undo.cli.verify.verdict import READ_AGAIN, FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.words import format_truncated_list
@@ -34,7 +35,7 @@ _FROM_MANIFESTS: Final = "The history has no copy, so create it from your own ma
 _CANNOT_TELL: Final = "The history has no copy, and undo cannot tell whether it existed. If it did, create it from your own manifests or backups."
 _NEVER_EXISTED: Final = "It did not exist when the namespace was deleted."
 _UNPROVEN: Final = (Relation.PODS, Relation.ROLE, Relation.ENDPOINTS)
-_LOOK_AGAIN: Final = "To look for a copy in the history, run the same command again."
+_LOOK_AGAIN: Final = "To look for a copy in the history, run:"
 
 
 def verify_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeeds:
@@ -65,7 +66,7 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
 
 
 def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding]:
-    """Yields a finding for each absent object that a Helm release lists.
+    """Yields findings for the absent objects that Helm releases list.
 
     The remedy is no Helm command: Helm would act on a revision that a tenant can write, with the
     permissions of whoever runs the command.
@@ -74,18 +75,20 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
     for need in needs:
         by_release[need.release].append(need)
     for release, own in by_release.items():
-        remedy = ""
         if any(need.place in plan.left_deleted for need in own):
             remedy = f'Ask the person named under "Left deleted" before anybody deploys the release {release} again, because that would reverse their deletion.'
-        elif any(need.is_required for need in own):
+        else:
             remedy = f"Ask the owner of the release {release} to deploy it again with their own permissions. Do not repair it with yours, because Helm acts on stored revisions that the namespace's users can write."
-        for need in own:
-            name = need.place.display_name
-            description = (
-                f"{_get_heading(need.is_required)} {name}, which the Helm release {release} lists."
+        for is_required in sorted({need.is_required for need in own}):
+            places = [need.place for need in own if need.is_required == is_required]
+            names = ", ".join(map(plan.names.describe, places))
+            yield UndoFinding(
+                "",
+                FindingCause.ABSENT_FROM_RELEASE,
+                f"{_get_heading(is_required)} {names}, which the Helm release {release} lists.",
+                remedy if is_required else "",
+                is_failure=is_required,
             )
-            cause = FindingCause.ABSENT_FROM_RELEASE
-            yield UndoFinding(name, cause, description, remedy, is_failure=need.is_required)
 
 
 def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding]:
@@ -99,7 +102,9 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
     ):
         own = by_object[place]
         first = own[0]
-        users = {need.needed_by.display_name for need in own if need.relation is first.relation}
+        users = {
+            plan.names.describe(need.needed_by) for need in own if need.relation is first.relation
+        }
         relation = _RELATIONS[first.relation].format(
             format_truncated_list(sorted(users), _MAX_LISTED)
         )
@@ -112,11 +117,12 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
                 is_required = False
                 remedy = _NEVER_EXISTED
         yield UndoFinding(
-            place.display_name,
+            plan.names.describe(place),
             FindingCause.NEED_ABSENT,
-            f"{_get_heading(is_required)} {place.display_name}, {relation}.",
+            f"{_get_heading(is_required)} {plan.names.describe(place)}, {relation}.",
             remedy,
             is_failure=is_required,
+            rerun=Rerun.SAME if remedy == _LOOK_AGAIN else None,
         )
 
 
@@ -141,7 +147,7 @@ def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[
     for need in covered:
         remedies[need] = _FROM_MANIFESTS
         if entry := copies.find_latest(need):
-            remedies[need] = f"To restore it, run: {get_program_name()} undo {entry.name}"
+            remedies[need] = f"To restore it, run: {format_command('undo', entry.name)}"
     return remedies
 
 
@@ -158,6 +164,7 @@ def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
             f"The restored objects need {names}, which cannot be read: {error.removesuffix('.')}.",
             READ_AGAIN,
             is_failure=any(need.is_required for need in needs),
+            rerun=Rerun.SAME,
         )
 
 

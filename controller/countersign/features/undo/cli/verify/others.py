@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.planner import Plan
@@ -39,7 +39,6 @@ from countersign.features.undo.history.kinds import would_creation_start_backup_
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
-_MAX_OFFERED: Final = 20
 
 
 def find_other_deletions(
@@ -81,7 +80,7 @@ def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFin
                 place.display_name,
                 FindingCause.ALSO_MEANT,
                 f"Left deleted: {place.display_name}, because {deletion.username} deleted it, who made none of the selected changes.",
-                f"If they confirm that it was an accident, run: {get_program_name()} undo {deletion.name}",
+                f"If they confirm that it was an accident, run: {format_command('undo', deletion.name)}",
             )
 
 
@@ -105,14 +104,15 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
 
 
 def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
-    """Returns a finding that names up to `_MAX_OFFERED` objects, with a command for just those."""
-    shown = sorted(entries, key=lambda entry: entry.place)[:_MAX_OFFERED]
-    names = ", ".join(entry.place.display_name for entry in shown)
+    """More than a few of them are an accident of their own, for which the list has a command."""
+    names = format_truncated_list(
+        sorted(entry.place.display_name for entry in entries), _MAX_LISTED
+    )
     description = f"In the same minutes, these cluster-scoped objects were deleted too, and are absent or terminating: {names}."
-    if len(entries) > len(shown):
-        description += f" `{get_program_name()} undo` lists {len(entries) - len(shown)} more."
-    changes = " ".join(entry.name for entry in shown)
-    remedy = f"If they belong to the same accident, run: {get_program_name()} undo {changes}"
+    remedy = f"To see the commands that restore them, run: {format_command('undo')}"
+    if len(entries) <= _MAX_LISTED:
+        command = format_command("undo", *(entry.name for entry in entries))
+        remedy = f"If they belong to the same accident, run: {command}"
     return UndoFinding(names, FindingCause.ALSO_MEANT, description, remedy)
 
 
@@ -125,7 +125,7 @@ def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
         names,
         FindingCause.ALSO_MEANT,
         f"In the same minutes, {users} also deleted these objects, which are still absent: {names}.",
-        f"If they belong to the same accident, run: {get_program_name()} undo {format_all_deletions_flags(entries)}",
+        f"If they belong to the same accident, run: {format_command('undo', *format_all_deletions_flags(entries).split())}",
     )
 
 

@@ -6,15 +6,20 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient
+from countersign.cli.printed_commands import format_command, format_kubectl
+from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.callbacks import Callback, list_callbacks
 from countersign.features.undo.cli.plan.needs import get_resulting_object
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
+from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.verify.steps import StepResult
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.cascades import is_same_request
 from countersign.features.undo.history.entry import (
+    DELETE,
     OBJECTS_TOO_MANY,
     OBJECTS_UNREADABLE,
     HistoryEntry,
@@ -24,7 +29,9 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
-_FROM_MANIFESTS: Final = "If there were any, create them from your own manifests or backups."
+_FROM_MANIFESTS: Final = (
+    "If there were any such objects, create them from your own manifests or backups."
+)
 _WHY_NOT_COPIED: Final = {
     OBJECTS_UNREADABLE: "Countersign could not list them",
     OBJECTS_TOO_MANY: "they exceeded the limit",
@@ -69,7 +76,7 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
         if cause in (OBJECTS_UNREADABLE, ""):
             advice += f" To have a kind copied in future, let Countersign list it: {MANUAL}reference/change-history.md#objects-of-a-deleted-crd"
         yield UndoFinding(
-            f"the objects of the CRD {listed}",
+            "the lost objects",
             FindingCause.OBJECTS_LOST,
             f"Any objects of these CRDs are lost, because {why}: {listed}.",
             advice,
@@ -98,6 +105,30 @@ def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[st
     return counts
 
 
+def find_absent_services(
+    context: Context, plan: Plan, steps: Sequence[UndoStep]
+) -> Iterator[UndoFinding]:
+    """Says how to restore the Services outside the plan without which webhooks stay deleted."""
+    services = set()
+    for step in steps:
+        for note in step.obstacles:
+            if note.cause is StepCause.NO_SERVICE and isinstance(note.details[0], ObjectLocation):
+                services.add(note.details[0])
+    for service in sorted(services - {step.place for step in plan.steps}):
+        scope = build_scope([service.namespace])
+        entries = context.reader.widen(plan.history, scope).list_entries(scope)
+        deletions = [entry for entry in entries if entry.operation == DELETE]
+        remedy = "The history has no copy, so create it from your own manifests."
+        if own := [entry for entry in deletions if entry.place == service]:
+            latest = max(own, key=lambda entry: entry.at)
+            is_namespace_gone = any(entry.uid == latest.namespace_uid for entry in deletions)
+            name = service.namespace if is_namespace_gone else latest.name
+            remedy = f"To restore it, run: {format_command('undo', name)}"
+        yield UndoFinding(
+            service.display_name, FindingCause.NO_SERVICE, "", remedy, is_failure=True
+        )
+
+
 def find_silent_webhooks(
     cluster: KubectlClient, results: Sequence[StepResult]
 ) -> Iterator[UndoFinding]:
@@ -123,5 +154,5 @@ def find_silent_webhooks(
             service.display_name,
             FindingCause.WEBHOOK_SILENT,
             f"Service {service.namespaced_name} has no ready pod yet. Until it has, {format_truncated_list(sources, _MAX_LISTED)} can block requests for {format_truncated_list(sorted(kinds), _MAX_LISTED)}.",
-            f"To see its pods, run: kubectl -n {service.namespace} get pods",
+            f"To see its pods, run: {format_kubectl('-n', service.namespace, 'get', 'pods')}",
         )

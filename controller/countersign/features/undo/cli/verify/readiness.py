@@ -11,11 +11,14 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.printed_commands import format_kubectl
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.needs import list_needs
+from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.presence import (
     Present,
     Unreadable,
@@ -47,19 +50,17 @@ class _Unready(NamedTuple):
     """Empty if it is gone, or cannot be read."""
 
 
-def list_unawaited(results: Sequence[StepResult], *, will_wait: bool) -> Iterator[UndoFinding]:
+def list_unawaited(
+    results: Sequence[StepResult], names: ObjectNames, *, will_wait: bool
+) -> Iterator[UndoFinding]:
     """Yields a finding for the restored objects whose readiness this run does not check."""
     steps = _list_restored(results)
     yield from _find_suspended_jobs(steps)
     if will_wait:
-        yield from _find_custom_resources(steps)
+        yield from _find_custom_resources(steps, names)
     elif any(step.place.qualified_resource in WORKLOADS for step in steps):
-        yield UndoFinding(
-            "",
-            FindingCause.NOT_AWAITED,
-            "The workloads' readiness was not checked.",
-            "To wait for it, run the same command with --wait.",
-        )
+        remedy = "To check that the workloads get ready, run:"
+        yield UndoFinding("", FindingCause.NOT_AWAITED, "", remedy, rerun=Rerun.WAIT)
 
 
 def wait_for_readiness(
@@ -78,9 +79,10 @@ def wait_for_readiness(
             UndoFinding(
                 place.display_name,
                 FindingCause.NOT_READY,
-                description,
-                causes.get(place, ""),
+                f"{description} {causes.get(place, '')}".strip(),
+                "To wait again, run:",
                 is_failure=True,
+                rerun=Rerun.SAME,
             )
         )
     return len(workloads), findings
@@ -130,6 +132,7 @@ def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
             names.append(step.place.namespaced_name)
     if not names:
         return
+    patch = '{"spec":{"suspend":false}}'
     namespace, _, name = min(names).partition("/")
     listed = format_truncated_list(sorted(names), _MAX_LISTED)
     yield UndoFinding(
@@ -137,22 +140,22 @@ def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
         FindingCause.NOT_AWAITED,
         f"These Jobs are suspended, so that they do not run again, and are not awaited: {listed}. "
         "A Helm upgrade that waits can time out on a suspended Job of its release.",
-        f"""To run one again: kubectl -n {namespace} patch job {name} -p '{{"spec":{{"suspend":false}}}}'""",
+        f"To run one again: {format_kubectl('-n', namespace, 'patch', 'job', name, '-p', patch)}",
     )
 
 
-def _find_custom_resources(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+def _find_custom_resources(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
     """Yields a finding that names the custom resources, whose readiness `--wait` cannot check.
 
     They are restored with their old status, which says nothing about the present.
     """
-    names = []
+    custom = []
     for step in steps:
         has_status = "status" in step.wanted or "status" in step.live
         if has_status and is_custom_resource_group(step.place.group):
-            names.append(step.place.display_name)
-    if names:
-        listed = format_truncated_list(sorted(names), _MAX_LISTED)
+            custom.append(names.describe(step.place))
+    if custom:
+        listed = format_truncated_list(sorted(custom), _MAX_LISTED)
         description = f"The readiness of custom resources is not checked: {listed}."
         yield UndoFinding(listed, FindingCause.NOT_AWAITED, description)
 

@@ -7,6 +7,7 @@ from itertools import product
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.printed_commands import format_kubectl
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.live import list_all_pages
@@ -30,7 +31,8 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
     lines = ["To restart them, run:"]
     for place in workloads:
         kind = place.resource.removesuffix("s")
-        lines.append(f"  kubectl -n {place.namespace} rollout restart {kind}/{place.name}")
+        words = ("-n", place.namespace, "rollout", "restart", f"{kind}/{place.name}")
+        lines.append(f"  {format_kubectl(*words)}")
     names = ", ".join(place.display_name for place in workloads)
     description = "Running pods may not have the values of the restored ConfigMaps and Secrets."
     return [UndoFinding(names, FindingCause.STALE_PODS, description, "\n".join(lines))]

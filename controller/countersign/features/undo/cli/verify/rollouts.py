@@ -9,6 +9,7 @@ and up to date.
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from countersign.cli.printed_commands import format_kubectl
 from countersign.kube.document import (
     JsonObject,
     get_list,
@@ -70,7 +71,7 @@ def find_cause(
 
     `pods` are the workload's. `warnings` has the latest warning Event of each object, by its UID.
     """
-    kubectl = f"kubectl -n {get_namespace(workload)}"
+    kubectl = format_kubectl("-n", get_namespace(workload))
     if get_mapping(workload, "spec").get("paused"):
         return f"It is paused. To resume it, run: {kubectl} rollout resume deployment/{get_name(workload)}"
     if not _is_observed(workload):

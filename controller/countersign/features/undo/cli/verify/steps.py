@@ -3,7 +3,7 @@
 If the new plan still has something to write, the step has not worked.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient
@@ -13,10 +13,11 @@ from countersign.features.undo.cli.plan.autoscalers import (
     is_autoscaled,
 )
 from countersign.features.undo.cli.plan.compare import compare_with_recreated
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.presence import (
     LiveObjects,
     Unreadable,
@@ -64,12 +65,23 @@ def verify_steps(
     return results
 
 
-def explain_obstacles(step: UndoStep, cause: FindingCause) -> UndoFinding:
-    name = step.place.display_name
-    obstacles = "; ".join(note.text for note in step.obstacles)
-    remedies = [f"{note.cause.remedy}." for note in step.obstacles if note.cause.remedy]
-    description = f"Not undone: {name}: {obstacles}."
-    return UndoFinding(name, cause, description, " ".join(remedies), is_failure=True)
+def explain_obstacles(steps: Iterable[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
+    """Yields a finding for each step that has obstacles. The last remedy is the most specific."""
+    for step in steps:
+        if not step.obstacles:
+            continue
+        cause, _, detail = describe_notes(step.obstacles, names).partition(": ")
+        advice = max(reversed(step.obstacles), key=lambda note: bool(note.cause.remedy)).cause
+        yield UndoFinding(
+            names.describe(step.place),
+            FindingCause.NOT_UNDONE,
+            cause,
+            advice.remedy,
+            is_failure=True,
+            rerun=advice.rerun,
+            place=step.place,
+            detail=detail,
+        )
 
 
 def _verify_step(

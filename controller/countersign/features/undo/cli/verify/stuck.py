@@ -15,7 +15,7 @@ from countersign.kube.document import get_string
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 20
-_REMEDY: Final = f"If their operator is still at work, run the same command again later. If it is gone, do not start it, because it would delete their data. Follow {MANUAL}operations/stuck-deletion.md"
+_REMEDY: Final = f"If the operator of the terminating objects is still at work, run the same command again later. If it is gone, do not start it, because it would delete their data. Follow {MANUAL}operations/stuck-deletion.md"
 
 
 def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> UndoFinding:

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from countersign.features.undo.cli.plan.notes import Rerun, StepCause
+from countersign.features.undo.history.entry import ObjectLocation
+
 
 class FindingCause(Enum):
     # A step (steps.py)
-    BLOCKED = auto()
-    """A dry run knows that the step cannot be taken."""
-    WRITE_FAILED = auto()
     NOT_UNDONE = auto()
     STUCK = auto()
     """Finalizers hold a deletion, so steps are skipped (stuck.py)."""
@@ -31,6 +31,7 @@ class FindingCause(Enum):
     NEW_ADDRESS = auto()
     # What is outside the plan's namespaces (outside.py)
     OBJECTS_LOST = auto()
+    NO_SERVICE = auto()
     WEBHOOK_SILENT = auto()
     UNDEPLOYED = auto()
     """A Flux or Argo CD object had deployed it (deployed.py)."""
@@ -54,9 +55,7 @@ class FindingCause(Enum):
     NOT_READY = auto()
 
 
-STEP_CAUSES: Final = (FindingCause.BLOCKED, FindingCause.WRITE_FAILED, FindingCause.NOT_UNDONE)
 NEED_CAUSES: Final = (FindingCause.NEED_ABSENT, FindingCause.ABSENT_FROM_RELEASE)
-READ_AGAIN: Final = "Run the same command again once the API server answers."
 
 
 class UndoFinding(NamedTuple):
@@ -67,6 +66,22 @@ class UndoFinding(NamedTuple):
     remedy: str = ""
     is_failure: bool = False
     """Whether it makes the exit status 1."""
+    rerun: Rerun | None = None
+    """The command with which the remedy ends."""
+    place: ObjectLocation | None = None
+    """The object of a step. Its `description` is then the cause, which other steps may share."""
+    detail: str = ""
+    """What is particular to that step."""
+
+    @property
+    def is_next(self) -> bool:
+        """Whether its remedy belongs at the end of the output."""
+        return self.is_failure or self.rerun is not None
+
+
+_TRY_AGAIN: Final = UndoFinding(
+    "", FindingCause.NOT_UNDONE, "", StepCause.ERROR.remedy, rerun=Rerun.SAME
+)
 
 
 class UndoVerdict(NamedTuple):
@@ -89,15 +104,17 @@ class UndoVerdict(NamedTuple):
         return 1 if self.failures else 0
 
     @property
-    def next_step(self) -> UndoFinding | None:
-        """The first failure that has a remedy. A workload may get ready once the others are mended.
+    def next_steps(self) -> list[UndoFinding]:
+        """The findings whose remedies end the output.
 
-        A stuck deletion comes first, since it causes other failures.
+        A stuck deletion stands alone, since it causes other failures. Waiting for workloads comes
+        up only once everything else is mended.
         """
-        for finding in (*self.select(FindingCause.STUCK), *self.failures):
-            if finding.remedy and finding.cause is not FindingCause.NOT_READY:
-                return finding
-        return None
+        urgent = [found for found in self.failures if found.cause is not FindingCause.NOT_READY]
+        if not urgent:
+            return [found for found in self.findings if found.is_next]
+        with_remedy = [found for found in urgent if found.remedy]
+        return self.select(FindingCause.STUCK) or with_remedy or [_TRY_AGAIN]
 
     def select(self, *causes: FindingCause) -> list[UndoFinding]:
         return [finding for finding in self.findings if finding.cause in causes]

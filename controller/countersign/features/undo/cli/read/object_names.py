@@ -1,0 +1,79 @@
+"""Names objects as people do, such as `RoleBinding shop/reader`, and reads such names back."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from typing import Final
+
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kind_names import BUILT_IN_KINDS, may_be_kind_of
+from countersign.kube.document import JsonObject, get_string
+from countersign.presentation.printable import sanitize_line
+
+_KIND: Final = r"[A-Z][A-Za-z0-9]*(\.[-.a-z0-9]+)?"
+_RESOURCE: Final = r"[a-z0-9]+s(\.[-.a-z0-9]+)?"
+
+
+class ObjectNames:
+    """Knows the built-in kinds, and those of the given objects. Others go by their resource.
+
+    A custom kind is followed by its group if another known kind has its name.
+    """
+
+    def __init__(self, objects: Iterable[tuple[ObjectLocation, JsonObject]] = ()) -> None:
+        self._kinds: dict[tuple[str, str], str] = {}
+        resources = set(BUILT_IN_KINDS)
+        for place, document in objects:
+            resource = (place.group, place.resource)
+            resources.add(resource)
+            kind = get_string(document, "kind")
+            # A forged copy may claim any kind.
+            is_plausible = re.fullmatch(_KIND, kind) and may_be_kind_of(kind, place.resource)
+            if is_plausible and resource not in BUILT_IN_KINDS:
+                self._kinds[resource] = kind
+        self._groups = Counter(plural for _, plural in resources)
+
+    def describe(self, place: ObjectLocation) -> str:
+        kind = self._kinds.get((place.group, place.resource))
+        if kind is None:
+            return place.display_name
+        if self._groups[place.resource] > 1 or kind in BUILT_IN_KINDS.values():
+            kind = f"{kind}.{place.group}"
+        return sanitize_line(f"{kind} {place.namespaced_name}")
+
+
+def is_printed_name_of(name: str, place: ObjectLocation) -> bool:
+    """`Service shop/web` never means a custom resource, since that is printed with its group."""
+    qualified, _, rest = name.partition(" ")
+    if rest != place.namespaced_name:
+        return False
+    if name in (place.key, place.display_name):
+        return True
+    kind, _, group = qualified.partition(".")
+    if not may_be_kind_of(kind, place.resource):
+        return False
+    if group:
+        return group == place.group
+    return bool(re.fullmatch(_KIND, kind)) and kind not in BUILT_IN_KINDS.values()
+
+
+def is_one_name(first: str, second: str) -> bool:
+    """Whether two arguments are one printed name that was typed without quotes."""
+    if second.startswith("-"):
+        return False
+    if re.fullmatch(_KIND, first):
+        return True
+    return bool(re.fullmatch(_RESOURCE, first)) and ("/" in second or "." in first)
+
+
+def join_printed_names(arguments: Iterable[str]) -> list[str]:
+    """Joins a kind with the next argument. A word in lower case may be a namespace instead."""
+    names: list[str] = []
+    for word in arguments:
+        previous = names[-1] if names else ""
+        is_resource = "." in previous and "/" in word
+        if (previous[:1].isupper() or is_resource) and is_one_name(previous, word):
+            names[-1] += f" {word}"
+        else:
+            names.append(word)
+    return names
