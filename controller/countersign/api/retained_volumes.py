@@ -1,6 +1,6 @@
 """A PersistentVolume, and the annotation that it has while a deletion record retains it.
 
-`undo` needs it to restore the data (docs/reference/decision-rules.md, Retention of deleted data).
+`undo` needs it to restore the data (docs/reference/retained-volumes.md).
 """
 
 from dataclasses import dataclass

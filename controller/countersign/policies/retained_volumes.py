@@ -1,7 +1,7 @@
 """Builds the admission policy that protects the volumes that Countersign retains.
 
 It retains them after an approved deletion, or in advance
-(docs/reference/decision-rules.md, Retention of deleted data).
+(docs/reference/retained-volumes.md).
 
 Deleting such a volume would orphan its disk in the cloud, since the storage driver deletes a disk
 only when the volume's reclaim policy says so. The operator may change only those fields of users'

@@ -1,7 +1,7 @@
 """The rules of `retainVolumes: Always`, as pure functions.
 
 They decide which volumes are retained in advance, and what their annotation must say
-(docs/reference/decision-rules.md, Retention of deleted data).
+(docs/reference/retained-volumes.md).
 
 A volume is in one of three states. Only the last two have a deadline:
 

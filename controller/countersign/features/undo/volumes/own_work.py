@@ -1,7 +1,7 @@
 """Retains the volumes that their creator may delete without approval, as own work.
 
 Such a deletion is allowed at once, and the disk is gone seconds later. So the operator retains the
-volume from the moment that it is bound (docs/reference/restoring.md, Retained volumes).
+volume from the moment that it is bound (docs/reference/retained-volumes.md).
 """
 
 import logging

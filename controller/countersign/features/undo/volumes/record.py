@@ -3,7 +3,7 @@
 The operator writes it, and `undo` and `discard` annotate it. Both read it with the parser here, so
 this module must import nothing that slows the plugin's start. A record outlasts an upgrade or a
 rollback, and the plugin may be of another release than the operator. So every release must read the
-same format (docs/reference/decision-rules.md, Retention of deleted data).
+same format (docs/reference/retained-volumes.md).
 """
 
 import base64
