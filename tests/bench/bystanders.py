@@ -1,8 +1,11 @@
 """`python -m tests.bench.bystanders` measures the overhead for users who have nothing to do with
 agents, compared with a control plane without Countersign.
 
-Each request goes to three control planes in turn, so that load on the machine affects all equally.
-20 agents are registered, none is active, and no environment requires approval from humans.
+Each installation runs beside a new bare control plane. Each request goes to the two in turn, so
+that load on the machine affects both equally. 20 agents are registered, none is active, and no
+environment requires approval from humans.
+
+`defaults` has the chart's default values. `always` adds the README's two `Always` values.
 `bare-policy` has the minimum that can distinguish agents' writes from humans' writes: one policy
 that would label Deployments, and one webhook that would receive everything else. Latency is
 measured at the client. CPU is the API server's usage per request, minus its idle usage, which is
@@ -16,7 +19,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from itertools import permutations
 from pathlib import Path
@@ -24,19 +27,24 @@ from pathlib import Path
 from tests.bench.measuring import misses_ratio
 from tests.controlplane import kubeconfig, people, up
 from tests.controlplane.api import Api, ApiResponse, Json, path
-from tests.controlplane.objects import MERGE, deployment, manifest
+from tests.controlplane.cluster import Cluster
+from tests.controlplane.objects import DEFAULT, MERGE, deployment, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 from tests.controlplane.sentinel import serves_mutating_policies
+from tests.e2e._recording import wait_until_recording
 
 # The number of requests of each kind to each control plane.
 REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))
 AGENTS = 20
 # The highest allowed ratio to the latency without Countersign, averaged over all kinds of request.
+# It applies to `defaults`. The goals for recorded deletions are in deletions.py.
 GOAL = 1.15
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"
+_DEFAULTS = "defaults"
+_ALWAYS = "always"
 _RULE = {
     "apiGroups": ["apps"],
     "apiVersions": ["*"],
@@ -91,15 +99,16 @@ Step = Callable[[Api, int], ApiResponse]
 
 def main() -> int:
     progress = Progress(sys.stderr)
-    with ExitStack() as stack:
-        planes = [
-            stack.enter_context(start_control_plane(name, progress))
-            for name in ("bare", _FLOOR, "countersign")
-        ]
+    return max(_compare_with_bare(name, progress) for name in (_DEFAULTS, _ALWAYS, _FLOOR))
+
+
+def _compare_with_bare(name: str, progress: Progress) -> int:
+    with start_control_plane("bare", progress) as bare, start_control_plane(name, progress) as ours:
+        planes = [bare, ours]
         _measure_requests(planes, build_request_steps(), 20)  # Warm up connections and caches.
         with progress.step(f"{REQUESTS} requests of each kind"):
             paid = _measure_requests(planes, build_request_steps(), REQUESTS)
-    return print_report(paid)
+    return print_report(name, paid)
 
 
 @contextmanager
@@ -117,6 +126,8 @@ def start_control_plane(
             if not name.startswith("bare"):
                 for number in range(agents):
                     admin.create(path("agentidentities"), people.identity(f"agent-{number}"))
+            if name == _ALWAYS:
+                _set_always_values(layout)
             if name == _FLOOR and serves_mutating_policies(admin):
                 admin.create(
                     path("mutatingadmissionpolicies"),
@@ -138,6 +149,13 @@ def start_control_plane(
             )
     finally:
         up.down(layout, progress)
+
+
+def _set_always_values(layout: Layout) -> None:
+    with closing(Cluster.current(layout)) as cluster:
+        spec = {"recordDeletions": "Always", "retainVolumes": "Always"}
+        cluster.api.patch(DEFAULT, {"spec": spec})
+        wait_until_recording(cluster, "default")
 
 
 def build_request_steps() -> Mapping[str, Step]:
@@ -201,6 +219,8 @@ def _measure_requests(
                 answer = step(each.person, number)
                 times[each.name].append((time.perf_counter() - began) * 1000)
                 assert answer.ok, f"{kind} on {each.name}: {answer}"
+                if kind.endswith("delete"):
+                    time.sleep(0.02)  # The write of a copy must not slow the baseline down.
         for each in planes:
             used = (
                 _read_cpu_seconds(each.process)
@@ -233,27 +253,31 @@ def _read_cpu_seconds(process: int) -> float:
     return used / 1e9
 
 
-def print_report(paid: Mapping[tuple[str, str], RequestCost]) -> int:
-    """Prints the table, and returns 1 if a goal is missed."""
-    missed = 0
-    others = sorted({name for _, name in paid} - {"bare"})
-    for name in others:
+def print_report(name: str, paid: Mapping[tuple[str, str], RequestCost]) -> int:
+    """Prints the table of one installation, and returns 1 if it misses its goal."""
+    print(
+        f"\n  a person's request      bare: ms    CPU ms {name:>10}: ms    CPU ms    latency    CPU"
+    )
+    kinds = [kind for kind, plane in paid if plane == name]
+    latency = {}
+    cpu = {}
+    for kind in kinds:
+        bare, ours = paid[kind, "bare"], paid[kind, name]
+        latency[kind] = ours.milliseconds / bare.milliseconds
+        cpu[kind] = ours.cpu / bare.cpu
         print(
-            f"\n  a person's request      bare: ms    CPU ms    {name}: ms    CPU ms    latency    CPU"
+            f"  {kind:<20} {bare.milliseconds:>11.2f} {bare.cpu:>9.2f} {ours.milliseconds:>14.2f} {ours.cpu:>9.2f} {latency[kind]:>10.2f} {cpu[kind]:>6.2f}"
         )
-        for kind in dict.fromkeys(kind for kind, _ in paid):
-            bare, ours = paid[kind, "bare"], paid[kind, name]
-            latency, cpu = ours.milliseconds / bare.milliseconds, ours.cpu / bare.cpu
-            print(
-                f"  {kind:<20} {bare.milliseconds:>11.2f} {bare.cpu:>9.2f} {ours.milliseconds:>14.2f} {ours.cpu:>9.2f} {latency:>10.2f} {cpu:>6.2f}"
-            )
-        rows = [(paid[kind, "bare"], ours) for (kind, on), ours in paid.items() if on == name]
-        latency = statistics.mean(ours.milliseconds / bare.milliseconds for bare, ours in rows)
-        cpu = statistics.mean(ours.cpu / bare.cpu for bare, ours in rows)
-        print(f"  on the mean: latency {latency:.3f}, CPU {cpu:.3f}")
-        if name != _FLOOR:
-            missed += misses_ratio("latency", latency, GOAL, "that without Countersign")
-    return int(missed > 0)
+    deletions = [kind for kind in kinds if kind.endswith("delete")]
+    others = [kind for kind in kinds if kind not in deletions]
+    for title, group in (("creations and updates", others), ("deletions", deletions)):
+        mean_latency = statistics.mean(latency[kind] for kind in group)
+        mean_cpu = statistics.mean(cpu[kind] for kind in group)
+        print(f"  {title}, on average: latency {mean_latency:.3f}, CPU {mean_cpu:.3f}", flush=True)
+    if name != _DEFAULTS:
+        return 0
+    overall = statistics.mean(latency.values())
+    return int(misses_ratio("latency", overall, GOAL, "that without Countersign"))
 
 
 if __name__ == "__main__":
