@@ -261,6 +261,8 @@ class Source:
             yield from (ast.Constant(value) for enum in enums for value in enum.values())
             return
         yield _get_default(callee, parameter)
+        if callee.name == "__init__":
+            return  # By its name, every class's `super().__init__(…)` would count as a call.
         calls = [at for at in self._calls[callee.name] if callee in self.find_definitions(at.func)]
         own = [at for at in calls if reader and self.get_module(at) is self.get_module(reader)]
         yield from (self.find_argument(call, parameter) for call in own or calls)
