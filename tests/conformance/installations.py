@@ -17,6 +17,7 @@ from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import manifest
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
+from tests.e2e._recording import wait_until_recording
 
 USER: Final = "conformance"
 TESTER: Final = f"{USER}@example.com"
@@ -26,8 +27,11 @@ names it.
 """
 
 WITHOUT: Final = "without"
+ALWAYS: Final = "always"
+"""The README's installation: `standard/Agents` with its two `Always` values."""
 CONFIGURATIONS: Final = (
     WITHOUT,
+    ALWAYS,
     *(
         f"{profile}/{scope}"
         for profile in ("standard", "hardened")
@@ -52,7 +56,11 @@ def start_configured_cluster(
         cluster = Cluster.up("local", progress=progress, layout=layout)
     try:
         cluster.new_human(TESTER, groups=("system:masters",))
-        if configuration != WITHOUT:
+        if configuration == ALWAYS:
+            cluster.reconfigure(default={"recordDeletions": "Always", "retainVolumes": "Always"})
+            _configure(cluster, "standard", "Agents", progress=progress)
+            wait_until_recording(cluster, "canary")
+        elif configuration != WITHOUT:
             _configure(cluster, *configuration.split("/"), progress=progress)
         yield cluster
     finally:
