@@ -167,6 +167,7 @@ def test_copies_outlast_a_rollback_and_an_earlier_copy_is_restored(cluster, disk
         during.wait_for("Bound", "always")
 
 
+@pytest.mark.nightly(reason="replaces the operator twice")
 def test_released_operator_lets_no_such_volume_expire(cluster, disks, run, tmp_path):
     """Own work and an approval retain the volumes too, and their records expire under it."""
     release = released.unpack("b1e2c373", tmp_path / "release")  # The last one without this setting

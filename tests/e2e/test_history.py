@@ -101,6 +101,7 @@ def test_one_undo_reverts_all_changes_of_an_agent(cluster, alice, tmp_path, road
     )
 
 
+@pytest.mark.nightly(reason="runs the plugin with a narrow role")
 def test_undo_role_restores_everything_except_secrets(cluster, alice, tmp_path):
     name, node = cluster.namespace("shop"), unique_name("node")
     dan = ShellUser.at(

@@ -93,6 +93,7 @@ def test_deleted_pvc_is_restored_and_its_retained_volume_is_undeletable(cluster,
 
 
 @pytest.mark.parametrize("plural", ["persistentvolumeclaims", "namespaces"])
+@pytest.mark.nightly(reason="another way to delete a PVC")
 def test_data_that_a_tool_deletes_after_an_approved_annotation_is_restored(
     cluster, disks, tmp_path, plural
 ):
@@ -117,6 +118,7 @@ def test_data_that_a_tool_deletes_after_an_approved_annotation_is_restored(
     assert has_data(folder)
 
 
+@pytest.mark.nightly(reason="another way to delete a PVC")
 def test_pvcs_deleted_with_their_statefulset_are_restored(cluster, disks, tmp_path):
     name = cluster.namespace("kept")
     folder = create_volume_with_data(cluster, disks, name, "data-db-0", claimed=False)

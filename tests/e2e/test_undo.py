@@ -102,6 +102,7 @@ def test_undo_restores_a_deleted_namespace_with_its_data(cluster, namespace, dis
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.nightly(reason="another restore of a namespace")
 def test_undo_into_a_recreated_namespace_requires_the_into_existing_flag(
     cluster, namespace, disk, tmp_path
 ):
@@ -137,6 +138,7 @@ def test_undo_into_a_recreated_namespace_requires_the_into_existing_flag(
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.nightly(reason="another restore of a namespace")
 def test_kubectl_apply_still_works_on_a_restored_pvc(cluster, namespace, tmp_path):
     """Otherwise the next deployment from Git would fail, because a PVC's spec is immutable."""
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)
@@ -159,6 +161,7 @@ def create_service(cluster, namespace, name, **spec):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.nightly(reason="another restore of a namespace")
 def test_restored_services_keep_their_ips_and_ports_unless_taken(cluster, tmp_path, request):
     """Systems outside the cluster, such as a load balancer, know only the node ports."""
     alice, name, other = (

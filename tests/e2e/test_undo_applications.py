@@ -175,7 +175,7 @@ def test_fixed_seeds_cover_every_feature():
     assert OPERATOR_FEATURES.difference(*stories) == set()
 
 
-@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=4))
+@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=2))
 def test_undo_obeys_the_laws(cluster, environment, machine, alice, tmp_path, seed):
     dice = random.Random(seed)
     story = draw_story(dice, seed)

@@ -61,6 +61,7 @@ def test_release_without_its_cluster_scoped_objects_is_whole_once_its_owner_depl
     cluster.helm("alice", "uninstall", "web", "-n", shop).check_returncode()
 
 
+@pytest.mark.nightly(reason="another kind of need")
 def test_service_without_its_hand_written_endpoints_is_no_success(cluster, shop, alice):
     service = manifest("Service", "db", {"ports": [{"port": 5432}]})
     subsets = [{"addresses": [{"ip": "192.0.2.10"}], "ports": [{"port": 5432}]}]
@@ -79,6 +80,7 @@ def test_service_without_its_hand_written_endpoints_is_no_success(cluster, shop,
     run_plugin(alice, f"undo service/db -n {shop} --yes")
 
 
+@pytest.mark.nightly(reason="runs the plugin with a narrow role")
 def test_person_on_call_who_may_not_read_a_needed_secret_succeeds(cluster, tmp_path):
     name = cluster.namespace("shop")
     cluster.api.create(path("secrets", namespace=name), manifest("Secret", "key"))
@@ -94,6 +96,7 @@ def test_person_on_call_who_may_not_read_a_needed_secret_succeeds(cluster, tmp_p
     assert f"could not read with your credentials: Secret {name}/key" in said
 
 
+@pytest.mark.nightly(reason="another way to select a deletion")
 def test_name_restores_what_an_operator_deleted_without_owner_references(cluster, shop, alice):
     operator = cluster.new_service_account(unique_name("db"), "cluster-admin", namespace="tools")
     objects = [

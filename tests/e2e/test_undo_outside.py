@@ -128,6 +128,7 @@ def test_release_returns_whole_only_with_consent(operator):
     assert "Nothing was changed" in operator.undo("", code=0)
 
 
+@pytest.mark.nightly(reason="test_undo_applications.py checks this rule in CI")
 def test_operator_stays_away_while_its_objects_wait_for_their_finalizers(operator):
     api = operator.cluster.api
     operator.install(FINALIZERS)

@@ -1,6 +1,6 @@
 """Divides the tests into the parts that `--part` selects. Each test is in exactly one.
 
-CONTRIBUTING.md says when to run which.
+tests/README.md says when to run which.
 """
 
 from collections import Counter
@@ -47,7 +47,7 @@ OWN_CLUSTER = {
 NIGHTLY_TESTS = {
     "compatibility": ("test_going_back",),
     "gitops": ("test_examples", "test_real_flux"),
-    "undo": ("test_always_*", "test_history*", "test_no_copy_*", "test_undo*"),
+    "undo": ("test_always_*", "test_history*", "test_no_copy_*", "test_retained_*", "test_undo*"),
 }
 """The parts of the other files' `nightly` tests. Those of any file not named here are the rest."""
 
