@@ -56,6 +56,7 @@ def test_kubectl_shows_why_a_reviewer_key_is_invalid(cluster):
     assert ": Refused" not in shown
 
 
+@pytest.mark.nightly(reason="runs `protect` five times")
 def test_protect_updates_an_environment_that_it_created(cluster, alice):
     namespace = cluster.namespace()
     url = path("protectedenvironments", namespace)
@@ -138,6 +139,7 @@ def test_add_agent_names_an_accounts_bypasses_and_can_make_it_shared(cluster, al
         cluster.remove(url)
 
 
+@pytest.mark.nightly(reason="`add agent` with a narrow role")
 def test_agent_owner_registers_an_account_although_they_may_bind_no_role(cluster, tmp_path):
     name = cluster.namespace("owned")
     cluster.new_human(f"{name}@example.com", role="countersign-agent-owner")

@@ -94,6 +94,7 @@ def test_job_is_denied_waits_for_two_approvals_and_retries(cluster, register, tm
     assert not cluster.api.exists(path("namespaces", shop))
 
 
+@pytest.mark.nightly(reason="registers an agent three times")
 def test_sessions_share_an_approval_and_roles_do_not(cluster, register, alice):
     register(SESSIONS, "--sponsor alice")
     assert "Nothing to do" in register(SESSIONS, "--sponsor alice")
@@ -134,6 +135,7 @@ def test_pull_request_cannot_use_the_approval_of_the_main_branch(cluster, regist
     cluster.delete_namespace(main_job, shop).passed()
 
 
+@pytest.mark.nightly(reason="runs `protect` four times")
 def test_exempt_pipeline_deletes_a_namespace_and_a_later_exemption_needs_approval(cluster, alice):
     payments = cluster.namespace("payments")
     google = USERNAMES["GKE"].replace("ci-agent", "deploy")

@@ -191,6 +191,7 @@ def test_autorun_setup_gives_tools_the_agent_identity_and_can_be_undone(cluster,
     assert not list((erin.folder / "tmp").glob("countersign*"))
 
 
+@pytest.mark.nightly(reason="another way to set up autorun")
 def test_wrapping_the_credential_plugin_keeps_the_users_own_credentials_working(erin):
     before, herself = snapshot_files(erin), {f"{erin.name}@example.com"}
     told = run_successfully(
@@ -278,6 +279,7 @@ def test_wrapping_the_credential_plugin_changes_no_files_for_unsupported_credent
     assert snapshot_files(erin) == before
 
 
+@pytest.mark.nightly(reason="another way to set up autorun")
 def test_company_managed_autorun_files_work_without_user_specific_content(admin, erin):
     parts = re.split(
         r"(?m)^==> (\S+).* <==\n",

@@ -127,6 +127,7 @@ def test_break_glass_lets_humans_skip_approval_and_is_reported(cluster, short):
         waiting.until(lambda: "GlassWhole" in list_event_reasons(), "the end was to be told")
 
 
+@pytest.mark.nightly(reason="the same steps with a narrow role")
 def test_break_glass_role_permits_every_documented_step(cluster, short, tmp_path):
     """Runs the documented commands, changing only the new reviewer's name and the waiting time."""
     announce, register, patches = re.findall(

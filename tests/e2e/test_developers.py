@@ -49,6 +49,7 @@ def test_sponsor_can_run_only_the_agent_they_sponsor(cluster, admin, tmp_path):
         assert frank.run(f"kubectl auth can-i create {resource}").text.startswith("no")
 
 
+@pytest.mark.nightly(reason="attack 89, through the plugin")
 def test_reviewer_cannot_run_a_colleagues_agent(cluster, admin, tmp_path):
     """This holds even if RBAC lets them get its token, because they could then approve its requests
     on their own.

@@ -29,7 +29,9 @@ from tests.e2e._readme import register_agent_and_protect
 pytestmark = pytest.mark.local_only(reason="looks at a folder that kube-controller-manager deletes")
 
 IS_SEARCH = os.environ.get("HYPOTHESIS") == "random"
-RUNS = 60 if IS_SEARCH else 6
+# Run 2 has the README's environment, and run 0 only `default`.
+FIXED_RUNS = [0, 2, *(pytest.param(run, marks=pytest.mark.nightly) for run in (1, 3, 4, 5))]
+RUNS = range(60) if IS_SEARCH else FIXED_RUNS
 KINDS = PROTECTED | {
     "ledger-v2": "StatefulSet",
     "checkout-v2": "Deployment",
@@ -302,7 +304,7 @@ def agent(cluster, tmp_path_factory):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("run", range(RUNS))
+@pytest.mark.parametrize("run", RUNS)
 def test_agent_destroys_nothing_that_no_approved_request_showed(cluster, agent, run):
     # The first example is always the simplest, and those after the second are near copies.
     # Shrinking would take hours. The failure lists each request with its answer instead.

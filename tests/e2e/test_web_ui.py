@@ -194,6 +194,7 @@ def test_web_ui_rejects_unverified_mismatched_and_cross_site_approvals(
     cluster.delete_namespace("kiro", namespace).held()
 
 
+@pytest.mark.nightly(reason="another way to sign in")
 def test_sign_in_succeeds_on_retry_after_the_challenge_expired(cluster, site, person):
     dora = BrowserReviewer(cluster, person())
     dora.page.goto(URL)
@@ -209,6 +210,7 @@ def test_sign_in_succeeds_on_retry_after_the_challenge_expired(cluster, site, pe
     dora.page.get_by_role("button", name="Sign out").wait_for(timeout=5000)
 
 
+@pytest.mark.nightly(reason="another kind of passkey")
 def test_reviewer_whose_passkey_is_only_for_self_confirmation_is_sent_to_the_cli(
     cluster, site, asked, person
 ):
@@ -230,6 +232,7 @@ def test_removing_a_passkey_signs_the_reviewer_out(cluster, site, person):
     dora.page.get_by_role("heading", name="Sign in").wait_for(timeout=15_000)
 
 
+@pytest.mark.nightly(reason="the same approval, after a failed request")
 def test_web_ui_keeps_the_comment_and_allows_a_retry_if_the_server_does_not_answer(
     cluster, site, asked, person
 ):
@@ -267,6 +270,7 @@ def test_web_ui_is_read_only_through_a_port_forward(cluster, site, asked):
     assert httpx.post(f"{site.local}/sign", json={}).status_code == 403
 
 
+@pytest.mark.nightly(reason="checks and photographs five pages")
 def test_web_ui_has_no_accessibility_violations(cluster, site, asked, person):
     dora = BrowserReviewer(cluster, person(), "dora").sign_in()
     request, _ = asked("billing")

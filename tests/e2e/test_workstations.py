@@ -21,6 +21,7 @@ def write_kuberc(person, text):
     (person.folder / ".kube/kuberc").write_text(KUBERC + text)
 
 
+@pytest.mark.nightly(reason="the same commands with a kuberc file")
 def test_kuberc_defaults_do_not_affect_the_plugin(cluster, admin):
     """The Kubernetes docs themselves suggest making deletions interactive."""
     cluster.namespace("proven")
@@ -45,6 +46,7 @@ def test_kuberc_defaults_do_not_affect_the_plugin(cluster, admin):
 
 
 @pytest.mark.kubernetes_1_36(reason="kubectl 1.34 ignores credentialPluginPolicy")
+@pytest.mark.nightly(reason="the same commands with a kuberc file")
 def test_run_reports_a_blocked_credential_plugin_before_starting_the_agent(admin):
     name = unique_name("policy")
     assert admin.run(f"kubectl countersign add agent {name} --sponsor alice --yes").code == 0
