@@ -1,4 +1,4 @@
-"""The tests. CONTRIBUTING.md lists the folders, and this is the vocabulary that they share.
+"""The tests. README.md lists the folders, and this is the vocabulary that they share.
 
 These names usually mean the following. A file's own fixture may bind one to something else.
 Paths begin at tests/.

@@ -29,7 +29,7 @@ from tests.docs.comparing import describe_difference
 from tests.docs.pages import DocsPage, load_all_pages, load_page, parse_commands
 from tests.support.objects import NOW, build_change_request, build_person, build_snapshot
 
-_PAGES = load_all_pages()
+_PAGES = [*load_all_pages(), load_page("tests/README.md")]
 _PARSERS = {
     "AgentIdentity": wire.parse_agent_identity,
     "Reviewer": wire.parse_reviewer,
