@@ -1,5 +1,5 @@
 """The README and the guides: what their commands and manifests would create is accepted, and the
-README registers everybody whom it names.
+installation guide registers everybody whom it names.
 """
 
 from __future__ import annotations
@@ -54,15 +54,14 @@ def collect_command_manifests(
     """Returns the manifests that a page's `kubectl countersign add` and `protect` commands would
     write.
 
-    The key files that a command names are created for it. `--replace` modifies an existing object,
-    and the README's trial asks the cluster for its sponsor (tests/e2e/test_tutorial.py).
+    The key files that a command names are created for it. `--replace` modifies an existing object.
     """
     written: list[dict[str, Any]] = []
     for line in (
         line
         for block in load_page(name).blocks("sh")
         for line in block.lines
-        if line.startswith(WRITING) and "--replace" not in line and " trial " not in line
+        if line.startswith(WRITING) and "--replace" not in line
     ):
         arguments = shlex.split(line, comments=True)[2:]
         if "--keys" in arguments:
@@ -94,8 +93,10 @@ def validate_custom_resources(documents: list[dict[str, Any]]) -> list[Validatio
     return [check(setting, state) for check, setting in parsed]
 
 
-def test_readme_registers_every_person_it_names(capsys: pytest.CaptureFixture[str]) -> None:
-    documents = collect_command_manifests("README.md", capsys)
+def test_installation_guide_registers_every_person_it_names(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    documents = collect_command_manifests("docs/installation/install.md", capsys)
     assert [each["kind"] for each in documents].count("Reviewer") > 1
     assert {"ServiceAccount", "AgentIdentity"} <= {each["kind"] for each in documents}
     assert set(validate_custom_resources(documents)) == {NO_FINDINGS}, (

@@ -1,4 +1,4 @@
-"""Sets up an agent and its namespace with the README's commands."""
+"""Sets up an agent and its namespace with `add agent` and `protect`."""
 
 from contextlib import contextmanager
 

@@ -1,5 +1,5 @@
 """Tests the core flow (label, denial, approval, log) with plain kubectl and ssh-keygen, and with
-the README's commands. Runs on every cluster.
+the plugin's commands. Runs on every cluster.
 """
 
 import json
