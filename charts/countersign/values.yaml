@@ -282,8 +282,8 @@ default:
   # Whether people may confirm their own changes by touching a key, instead of asking a reviewer. Needs protectFrom People or Everyone
   # (docs/administration/choose-protection.md).
   peopleConfirm: false
-  # For how long kubectl countersign undo can restore agents' changes and approved deletions. With 0s, no volumes are retained, but the objects of
-  # an approved deletion, including Secrets, can still be copied for a day.
+  # For how long kubectl countersign undo can restore retained volumes and recorded objects, whoever deleted or changed them. With 0s, no volumes
+  # are retained, but the objects of an approved deletion, including Secrets, can still be copied for a day.
   keepDeleted: 168h
   # OnApproval retains the volumes of approved deletions and of own work. Always retains every bound volume in advance, so that its disk stays for
   # keepDeleted whoever deletes its PVC (docs/operations/undo.md).

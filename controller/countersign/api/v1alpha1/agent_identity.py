@@ -115,7 +115,7 @@ class AgentIdentitySpec(Closed):
     shared: Annotated[
         StrictBool | None,
         Field(
-            description="Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and it has no own work."
+            description="Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and it needs approval even to delete a workload or PVC that it created."
         ),
     ] = None
     subjects: Annotated[

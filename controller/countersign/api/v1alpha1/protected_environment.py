@@ -301,7 +301,7 @@ class ProtectedEnvironmentSpec(Closed):
     keep_deleted: Annotated[
         DurationOrZero | None,
         Field(
-            description="For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: "
+            description="For how long `kubectl countersign undo` can restore retained volumes and recorded objects, whoever deleted or changed them. Default: "
             f"{render_duration(DEFAULT_KEEP_DELETED)}. With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day."
         ),
     ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them

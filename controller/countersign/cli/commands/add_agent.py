@@ -51,11 +51,10 @@ from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
-  {program} add agent kiro                               create a ServiceAccount, an AgentIdentity and cluster-wide permissions
-  {program} add agent kiro -n payments                   the same, with permissions in one namespace only
+  {program} add agent kiro -n payments                   create a ServiceAccount, an AgentIdentity and permissions in one namespace
   {program} add agent kiro -n previews --read payments   work in previews, and only read in payments
-  {program} add agent kiro --sponsor frank@example.com   make Frank its sponsor, who can start it with `run`
-  {program} add agent claude --each people.txt           create one agent per person in a file: claude-frank, claude-erin
+  {program} add agent kiro -n shop --sponsor bob         make Bob its sponsor, who can start it with `run`
+  {program} add agent claude -n shop --each people.txt   create one agent per person in a file: claude-frank, claude-erin
   {program} add agent assisted --group via-agent         treat users in this group as agents; they keep their permissions
   {program} add agent bot --account ci/bot --sponsor bob register an existing ServiceAccount; it keeps its permissions
   {program} add agent ci --user ci@example.com           register a user of hosted CI; it keeps its permissions
@@ -171,7 +170,7 @@ def _build_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--shared",
         action="store_true",
-        help="people other than its sponsors can prompt it: its requests need one extra approval, and it has no own work",
+        help="people other than its sponsors can prompt it: its requests need one extra approval, and it needs approval even to delete a workload or PVC that it created",
     )
     add_apply_flags(parser)
     return parser

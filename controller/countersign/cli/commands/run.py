@@ -53,8 +53,7 @@ _EXIT_USAGE_ERROR: Final = 2
 
 _RUN_EXAMPLES: Final = """\
   {program} run kiro -- claude                      start Claude Code as the agent kiro
-  {program} run --new kiro -- claude                create the agent first (asks for confirmation)
-  {program} run --new kiro -n payments -- claude    the same, with permissions in one namespace only
+  {program} run --new kiro -n payments -- claude    create the agent first, with permissions in one namespace
   {program} run --keep GH_TOKEN kiro -- codex       pass one of your own credentials to it
   {program} run --context a --context b kiro -- claude    use two clusters; context a is the default
   {program} run --context my-agent assisted -- claude     use credentials that identify it as an agent but have your permissions

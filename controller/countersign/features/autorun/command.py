@@ -81,7 +81,7 @@ from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
   {program} autorun kiro                           Claude Code, Codex and Gemini CLI act as the agent kiro
-  {program} autorun --new kiro                     create the agent first (asks for confirmation)
+  {program} autorun --new kiro -n payments         create the agent first, with permissions in one namespace
   {program} autorun --context a --context b kiro   use two clusters; context a is the default
   {program} autorun --wrap-login kiro              also cover Kiro, Cursor, Copilot and other tools
   {program} autorun --off                          remove all of autorun's changes

@@ -53,13 +53,13 @@ from countersign.kube.errors import CountersignError
 
 _EXAMPLES: Final = """\
   {program} discard payments    delete the retained volumes and recorded changes of this namespace now
-  {program} discard --all       delete all retained data before uninstalling; volumes in use are not deleted"""
+  {program} discard --all       delete the retained disks of all deleted PVCs; volumes in use are not deleted"""
 
 
 def discard_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "discard",
-        "Permanently delete the retained volumes of an approved deletion, or recorded changes, before they expire. Afterwards they cannot be restored. Countersign keeps both only for `undo`: the volumes hold the data of deleted PVCs, and a recorded change is the saved previous version of an object. Live objects and the decision log are not affected.",
+        "Permanently delete what Countersign keeps for `undo`, before it expires: the disks of deleted PVCs, whoever deleted them, and the recorded previous versions of objects. Afterwards they cannot be restored. Live objects and the decision log are not affected.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -71,7 +71,7 @@ def discard_command(arguments: Sequence[str]) -> int:
     parser.add_argument(
         "--all",
         action="store_true",
-        help="delete the retained data of all deletions, for example before uninstalling",
+        help="delete the retained disks of everybody's deletions, and the objects of approved ones, for example before uninstalling; other recorded changes stay",
     )
     parser.add_argument(
         "-y", "--yes", action="store_true", help="delete without asking for confirmation"
