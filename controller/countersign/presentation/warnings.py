@@ -144,7 +144,9 @@ def _warn_about_protection(request: RequestView) -> Iterator[RequestWarning]:
         if any(line.startswith("spec.shared") for line in spec):
             yield RequestWarning(
                 "Changes protection",
-                ("An agent that is not shared needs one approval fewer, and has own work.",),
+                (
+                    "An agent that is not shared needs one approval fewer, and can delete what it recently created without any.",
+                ),
             )
         if any(not line.startswith("spec.shared") for line in spec):
             yield RequestWarning(

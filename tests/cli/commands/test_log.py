@@ -34,7 +34,7 @@ def test_verify_accepts_a_rotated_log_and_says_where_it_begins(tmp_path, capsys)
     for options in ([], ["--rotated"]):
         assert verify_command([*options, file]) == 0
         assert capsys.readouterr().out.startswith(
-            "2 records of 1 process verified: no record was changed, and none is missing since the oldest.\n"
+            "2 records of 1 process verified: no record was changed, and there is no gap since the oldest.\n"
             "  webhook-a/p1 ends with record 3, and begins with record 2: older ones are not in this log.\n"
         )
 

@@ -267,7 +267,7 @@ def test_each_command_reads_each_log_format(form, tmp_path, capsys):
     assert log_command(["verify", str(file)]) == 0, capsys.readouterr().err
     said = capsys.readouterr().out
     assert said.startswith(
-        "7 records of 1 process verified: no record was changed, and none is missing.\n  webhook-a/p1 ends with record 6.\n"
+        "7 records of 1 process verified: no record was changed, and there is no gap.\n  webhook-a/p1 ends with record 6.\n"
     )
     assert log_command(["show", str(file)]) == 0
     shown = capsys.readouterr().out

@@ -28,8 +28,7 @@ def protect(monkeypatch, capsys):
 def test_protect_says_that_own_work_ends_and_what_undo_does_not_cover(protect):
     said = protect("vault", build_environment("default", ownWork="24h"))
     assert "These settings now apply in vault:" in said
-    assert "There is no own work" in said
-    assert "The environment vault sets no ownWork" in said
+    assert "The environment vault requires approval even if an agent deletes" in said
     assert "is not recorded" in said
     assert "is not retained" in said
 
@@ -68,8 +67,8 @@ def test_namespaces_of_one_selector_are_described_apart_if_their_environments_di
         build_environment("vault", namespaces=selector),
     )
     _, shop, vault = said.split("These settings now apply in ")
-    assert shop.startswith("shop:\n  Own work lasts 1h")
-    assert vault.startswith("vault:\n  There is no own work")
+    assert shop.startswith("shop:\n  For 1h, an agent needs no approval")
+    assert vault.startswith("vault:\n  The environment vault requires approval even")
 
 
 def test_protect_succeeds_if_the_user_may_not_list_namespaces(protect):

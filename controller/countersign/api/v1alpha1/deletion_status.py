@@ -24,7 +24,10 @@ class LossModel(Closed):
     ] = ""
     claim: Annotated[_Line, Field(description="The PVC of a PersistentVolume.")] = ""
     disk_retained: Annotated[
-        bool | None, Field(description="Whether the volume's own reclaim policy is Retain.")
+        bool | None,
+        Field(
+            description="Whether the volume's own reclaim policy is Retain, so that its disk stays even without Countersign. If false, Countersign can still retain it for undo: see status.kept."
+        ),
     ] = None
     addresses: Annotated[
         tuple[_Line, ...],

@@ -387,7 +387,7 @@ def _print_log_verification_result(
     terminal = Terminal()
     rotated = any(chain.first_seq for chain in result.chains.values())
     terminal.print_line(
-        f"{_pluralize(result.records, 'record')} of {_pluralize(len(result.chains), 'process')} verified: no record was changed, and none is missing"
+        f"{_pluralize(result.records, 'record')} of {_pluralize(len(result.chains), 'process')} verified: no record was changed, and there is no gap"
         f"{' since the oldest' if rotated else ''}."
     )
     for name, chain in result.chains.items():

@@ -85,9 +85,9 @@ def _describe_own_work(enforcing: Sequence[ProtectedEnvironment]) -> str:
     periods = []
     for environment in enforcing:
         if not environment.own_work:
-            return f"There is no own work: an agent needs approval even to delete a workload or PVC that it created. The environment {environment.meta.name} sets no ownWork."
+            return f"The environment {environment.meta.name} requires approval even if an agent deletes a workload or PVC that it created itself."
         periods.append(environment.own_work)
-    return f"Own work lasts {render_duration(min(periods))}: for that long, an agent may delete what it created."
+    return f"For {render_duration(min(periods))}, an agent needs no approval to delete what it created itself."
 
 
 def _describe_recording(own: ProtectedEnvironment, others: Sequence[ProtectedEnvironment]) -> str:
@@ -95,7 +95,7 @@ def _describe_recording(own: ProtectedEnvironment, others: Sequence[ProtectedEnv
         return "Deleted objects are recorded for undo, whoever deletes them."
     for other in others:
         if other.records_every_deletion:
-            return f"The environment {other.meta.name} still records deleted objects for undo, whoever deletes them. That includes Secrets, unless history.secrets is false."
+            return f"The environment {other.meta.name} still records deleted objects for undo, whoever deletes them. That includes Secrets, unless the Helm value history.secrets is false."
     return "What people and pipelines delete without approval is not recorded for undo."
 
 
