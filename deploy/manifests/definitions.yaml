@@ -66,7 +66,7 @@ spec:
               shared:
                 type: boolean
                 description: Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and
-                  it has no own work.
+                  it needs approval even to delete a workload or PVC that it created.
               subjects:
                 description: The agent's identities. A request that matches any of them comes from this agent.
                 items:
@@ -1124,7 +1124,8 @@ spec:
                           type: string
                         diskRetained:
                           type: boolean
-                          description: Whether the volume's own reclaim policy is Retain.
+                          description: 'Whether the volume''s own reclaim policy is Retain, so that its disk stays even without Countersign. If
+                            false, Countersign can still retain it for undo: see status.kept.'
                         addresses:
                           description: The load balancer's addresses.
                           items:
@@ -1577,8 +1578,8 @@ spec:
               keepDeleted:
                 maxLength: 24
                 type: string
-                description: 'For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: 7d.
-                  With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day.'
+                description: 'For how long `kubectl countersign undo` can restore retained volumes and recorded objects, whoever deleted or changed
+                  them. Default: 7d. With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day.'
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d

@@ -64,7 +64,7 @@ spec:
               shared:
                 type: boolean
                 description: Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and
-                  it has no own work.
+                  it needs approval even to delete a workload or PVC that it created.
               subjects:
                 description: The agent's identities. A request that matches any of them comes from this agent.
                 items:

@@ -597,7 +597,8 @@ spec:
                           type: string
                         diskRetained:
                           type: boolean
-                          description: Whether the volume's own reclaim policy is Retain.
+                          description: 'Whether the volume''s own reclaim policy is Retain, so that its disk stays even without Countersign. If
+                            false, Countersign can still retain it for undo: see status.kept.'
                         addresses:
                           description: The load balancer's addresses.
                           items:

@@ -303,8 +303,8 @@ spec:
               keepDeleted:
                 maxLength: 24
                 type: string
-                description: 'For how long `kubectl countersign undo` can restore the volumes and objects of an approved deletion. Default: 7d.
-                  With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day.'
+                description: 'For how long `kubectl countersign undo` can restore retained volumes and recorded objects, whoever deleted or changed
+                  them. Default: 7d. With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day.'
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d
