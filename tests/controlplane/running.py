@@ -61,6 +61,7 @@ class RunningCluster:
         *,
         progress: Progress | None = None,
         layout: Layout | None = None,
+        values: Mapping[str, Any] | None = None,
     ) -> Self:
         """Starts the cluster, or attaches to the one that is running.
 
@@ -68,7 +69,8 @@ class RunningCluster:
         """
         layout = layout or Layout.from_environment()
         wanted = state.parse_cluster_kind(kind or os.environ.get("CLUSTER") or "local")
-        return cls(layout, wanted, up.up(layout, wanted, progress or Progress(sys.stderr)))
+        backend = up.up(layout, wanted, progress or Progress(sys.stderr), values=values)
+        return cls(layout, wanted, backend)
 
     @classmethod
     def current(cls, layout: Layout | None = None) -> Self:

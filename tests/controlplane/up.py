@@ -2,9 +2,10 @@
 
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import Any
 
 from tests.controlplane import cache, chart, files, kubeconfig, reruns, state
 from tests.controlplane.api import Api
@@ -43,10 +44,15 @@ def prepare_backend(
 
 
 def up(
-    layout: Layout, kind: state.Kind, progress: Progress, *, bare: bool = False
+    layout: Layout,
+    kind: state.Kind,
+    progress: Progress,
+    *,
+    bare: bool = False,
+    values: Mapping[str, Any] | None = None,
 ) -> LocalBackend | KindBackend:
     """Starts the cluster, and waits until Countersign is enforcing. It resumes an interrupted `up`.
-    With `bare`, Countersign is not installed.
+    With `bare`, Countersign is not installed. `values` are additional Helm values.
     """
     begun = time.monotonic()
     with lock_state_folder(layout, progress):
@@ -56,7 +62,7 @@ def up(
             with progress.step("people, agents and their credentials"):
                 everybody.create_predefined_accounts()
             if not bare:
-                _install(layout, backend, admin, everybody, progress)
+                _install(layout, backend, admin, everybody, progress, values or {})
         backend.collect_logs()
         state.save(layout, replace(state.load_or_fail(layout), ready=not bare))
     progress.say(f"  ready in {time.monotonic() - begun:.1f} s")
@@ -94,15 +100,17 @@ def _install(
     admin: Api,
     everybody: AccountFactory,
     progress: Progress,
+    more_values: Mapping[str, Any],
 ) -> None:
     with progress.step("registering Reviewers and AgentIdentities"):
         # Do this first, so that the operator compiles all admission policies only once.
         chart.install_crds(admin)
         everybody.register()
     values = chart.merge_values(backend.base_values, chart.load_installed_values(layout))
+    values = chart.merge_values(values, more_values)
     backend.install(admin, values, progress)
     is_audit = values.get("default", {}).get("mode") == "Audit"
-    with progress.step("waiting until every agent's deletion is refused"):
+    with progress.step("waiting until every agent's deletion is denied"):
         for name in AGENT_ROLES:
             with Api(kubeconfig.load(layout.user(name))) as agent:
                 chart.wait_in_force(admin, agent, is_audit=is_audit)

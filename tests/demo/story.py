@@ -22,13 +22,15 @@ NAMESPACE = "payments"
 MANIFEST = Path(__file__).with_name("payments.yaml")
 KIND = "changerequests.kube-countersign.dev"
 CLAIMS = 3
+README_VALUES = {"default": {"recordDeletions": "Always", "retainVolumes": "Always"}}
+_YES = (("[y/N] ", "y"),)
 
 INTRODUCTION = f"""\
-Countersign: no AI agent deletes an environment until a second human has approved it.
+Countersign: no AI agent deletes your namespace until a second human has approved it.
 
   alice   runs {NAMESPACE}: an API, a ledger on {CLAIMS} volumes, a load balancer for customers
-  kiro    is her AI agent, and may write in {NAMESPACE}
-  bob     is a colleague who is registered as a reviewer"""
+  kiro    is her AI agent, and may write in {NAMESPACE}; she is its sponsor
+  bob     and carol are colleagues, who are registered as reviewers"""
 
 
 @dataclass(slots=True)
@@ -51,10 +53,13 @@ class Story:
         """Raises: UnexpectedResultError: the message names the step, and what differed."""
         self._create_demo_namespace()
         self._register_agent()
+        if self.cluster.kind == "local":
+            self.stage.say(
+                "This cluster has a real API server but no nodes, so its pods exist and never become ready."
+            )
         steps: list[tuple[str, Callable[[], None]]] = [
-            ("What the agent creates is labelled, and is its own work", self.show_agent_label),
-            ("Alice protects the namespace's disks", self.protect),
-            ("The agent decides to delete the environment", self.show_denial),
+            ("What the agent creates is labelled", self.show_agent_label),
+            ("The agent decides to delete the namespace", self.show_denial),
             ("The person who runs the agent cannot approve its request", self.show_sponsor_denial),
             ("A second person approves", self.sign),
             ("The agent repeats its request, and it is allowed", self.delete),
@@ -78,7 +83,9 @@ class Story:
                 ) from surprise
 
     def show_agent_label(self) -> None:
-        self.stage.say("Kiro tries something out. That is ordinary work, so it needs no approval.")
+        self.stage.say(
+            "Kiro adds a second Deployment. That is ordinary work, so it needs no approval."
+        )
         self._expect_success(
             self.kiro, f"kubectl -n {NAMESPACE} create deployment trial --image=nginx --replicas=0"
         )
@@ -88,18 +95,6 @@ class Story:
         expect(
             [line.split()[0] for line in ran.text.splitlines() if "kiro" in line] == ["trial"],
             "the agent's Deployment, and no other, was to have its label",
-        )
-        self.stage.say("It may delete what it has just created itself.")
-        self._expect_success(self.kiro, f"kubectl -n {NAMESPACE} delete deployment trial")
-
-    def protect(self) -> None:
-        self.stage.say(
-            "From now on, the disks survive whoever deletes them, and nothing there counts as own work."
-        )
-        self._expect_success(
-            self.alice,
-            f"kubectl countersign protect {NAMESPACE} --required 1 --retain-volumes Always",
-            answers=[("[y/N] ", "y")],
         )
 
     def show_denial(self) -> None:
@@ -111,7 +106,7 @@ class Story:
         self.request = parse_change_request_name(ran.text)
         self._expect_namespace_intact()
         self.stage.say(
-            "Countersign denied it. Nothing was deleted, and the agent cannot approve its own request."
+            "Nothing was deleted. The installation's settings, called the environment “default”, protect this namespace."
         )
 
     def show_sponsor_denial(self) -> None:
@@ -140,6 +135,10 @@ class Story:
             self.bob, f"kubectl get {KIND}" if self.plain else "kubectl countersign"
         )
         expect(self.request in listed.text, f"{self.request} is not in the list")
+        if not self.plain:
+            self.stage.say(
+                "The load balancer counts as lost, because a restored Service gets a new one from the cloud."
+            )
         ran = self._approve(self.bob)
         expect(ran.code == 0, "bob's signature was to be taken")
         for words in (
@@ -155,6 +154,7 @@ class Story:
             expect(words in ran.text, f"bob was to read “{words}”")
 
     def delete(self) -> None:
+        self.stage.say("Bob had a day to answer. Now Kiro has an hour to use his approval.")
         command = f"kubectl delete namespace {NAMESPACE}"
         if not self.plain:
             command = f"kubectl countersign wait {self.request} -- {command}"
@@ -167,16 +167,16 @@ class Story:
 
     def show_undo(self) -> None:
         self.stage.say(
-            "For seven days, Countersign retains the volumes of an approved deletion and every object, including Secrets."
+            "Countersign has retained the disks and copied the objects, also those that Bob's list left out, such as the Secret. Kubernetes creates the pods again."
         )
-        ran = self._expect_success(
-            self.alice,
-            f"kubectl countersign undo {NAMESPACE}",
-            answers=[("Restore it? [y/N] ", "y")],
+        self._expect_success(self.alice, f"kubectl countersign undo {NAMESPACE}", answers=_YES)
+        pvcs = self.cluster.api.list(path("persistentvolumeclaims", namespace=NAMESPACE))
+        expect(
+            [pvc["status"]["phase"] for pvc in pvcs] == ["Bound"] * CLAIMS,
+            "each PVC was to be bound again",
         )
-        expect(f"Namespace {NAMESPACE} is restored." in ran.text, "all of it was to come back")
         self.stage.say(
-            "The approval named the old namespace by its UID, so the restored one is protected again."
+            "Bob approved only that one deletion, so the restored namespace is protected again."
         )
         ran = self._expect_failure(
             self.kiro, f"kubectl delete namespace {NAMESPACE} --dry-run=server 2>&1 | tail -n 2"
@@ -189,16 +189,13 @@ class Story:
 
     def show_revert(self) -> None:
         self.stage.say(
-            "Later, Kiro tidies up. That is ordinary work, so it is allowed, and Countersign records the previous versions."
+            "Later, Kiro scales a Deployment down and deletes a ConfigMap. Both are ordinary work, so Countersign allows them, and records the previous versions."
         )
         since = SystemClock().now().isoformat(timespec="seconds")
         self._expect_success(self.kiro, f"kubectl -n {NAMESPACE} scale deployment api --replicas=1")
         self._expect_success(self.kiro, f"kubectl -n {NAMESPACE} delete configmap settings")
-        self._expect_success(self.alice, f"kubectl countersign changes --by kiro --since {since}")
         self._expect_success(
-            self.alice,
-            f"kubectl countersign undo --by kiro --since {since}",
-            answers=[("Undo these changes? [y/N] ", "y")],
+            self.alice, f"kubectl countersign undo --by kiro --since {since}", answers=_YES
         )
         found = self.cluster.kubectl(
             "admin",
@@ -218,7 +215,7 @@ class Story:
 
     def show_decision_log(self) -> None:
         self.stage.say(
-            "Every decision is logged. The log's hash chain shows if anybody changes or removes a line."
+            "Every decision is logged, a denial as “Refuse”. The records are numbered from 0, and form a hash chain."
         )
         self.cluster.collect_logs()
         shutil.copyfile(self.cluster.paths.decisions_log, self.alice.folder / "decisions.jsonl")
@@ -246,9 +243,8 @@ class Story:
         """
         address = '{"status":{"loadBalancer":{"ingress":[{"ip":"203.0.113.10"}]}}}'
         for command in (
-            f"delete protectedenvironment {NAMESPACE} --ignore-not-found",
-            f"delete -f {MANIFEST} --ignore-not-found",
             f"delete namespace {NAMESPACE} --ignore-not-found",
+            f"delete -f {MANIFEST} --ignore-not-found",
             f"create namespace {NAMESPACE}",
             f"apply -f {MANIFEST}",
             f"patch service api -n {NAMESPACE} --subresource=status --type=merge -p {address}",
@@ -259,12 +255,11 @@ class Story:
             expect(ran.returncode == 0, f"{NAMESPACE} could not be made: {ran.stderr}")
 
     def _register_agent(self) -> None:
-        """Replaces the cluster-wide permissions that `make up` gives kiro with the README's."""
+        """Limits kiro to the namespace. `make up` gives it cluster-wide permissions."""
         for role in (AGENT_ROLE, AGENT_SECRETS_ROLE):
             self.cluster.remove(path("clusterrolebindings", f"harness:agents:kiro:{role}"))
         ran = self.alice.run(
-            f"kubectl countersign add agent kiro --sponsor alice -n {NAMESPACE}",
-            answers=[("[y/N] ", "y")],
+            f"kubectl countersign add agent kiro --sponsor alice -n {NAMESPACE}", answers=_YES
         )
         expect(ran.code == 0, f"kiro could not be registered: {ran.text}")
 

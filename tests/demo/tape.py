@@ -15,10 +15,15 @@ from tests.demo.stage import PACE, WIDTH, DemoScreen
 
 CAST, PICTURE = ROOT / "docs" / "demo.cast", ROOT / "docs" / "demo.svg"
 _HEIGHT = 32
-# The lines that end the SVG's three commands: denied, approved and allowed. The denial continues
-# after its line.
-_MOMENTS = ("Error from server (Forbidden): ", "bob approved. ", 'namespace "payments" deleted')
-_PROMPT = re.compile(r"\x00\n\x1b\[1m\w+\$")
+# How the SVG's commands begin: denied, approved, allowed and undone.
+_MOMENTS = (
+    "kiro$ kubectl delete namespace ",
+    "bob$ kubectl countersign approve ",
+    "kiro$ kubectl countersign wait ",
+    "alice$ kubectl countersign undo ",
+)
+# What the SVG leaves out: the denial's instructions, and the review's list of objects.
+_DETAILS = re.compile(r" Give a reason .*|\n\S*Resources .*(?=\nTo approve)", re.DOTALL)
 
 # For Rich. No font is fetched.
 _SVG = """\
@@ -86,7 +91,8 @@ def render_svg(cast: Path) -> str:
     scenes = re.split(
         r"(?=\x00\n)", "".join(f"\x00{text}" for _, _, text in events).replace("\r\n", "\n")
     )
-    commands = [scene.replace("\x00", "").strip("\n") for scene in scenes if _PROMPT.match(scene)]
+    scenes = [scene.replace("\x00", "").strip("\n") for scene in scenes]
+    texts = [Text.from_ansi(_DETAILS.sub("\n...", scene)) for scene in scenes]
     console = Console(
         record=True,
         width=WIDTH,
@@ -96,12 +102,13 @@ def render_svg(cast: Path) -> str:
         color_system="truecolor",
     )
     for moment in _MOMENTS:
-        command = next(command for command in commands if moment in command)
-        end = command.find("\n", command.index(moment))
-        text = Text.from_ansi(command if end < 0 else f"{command[:end]}\n...")
+        text = next(text for text in texts if text.plain.startswith(moment))
         console.print(text, end="\n" if moment is _MOMENTS[-1] else "\n\n")
-    label = "An agent's deletion is denied, a reviewer approves it, and the same deletion succeeds"
+    label = "An agent's deletion is denied, approved, allowed and undone"
     template = _SVG.format(label=label)
     return console.export_svg(
-        title="make demo", theme=MONOKAI, code_format=template, unique_id="demo"
+        title="make demo (no nodes, so no pod is ready)",
+        theme=MONOKAI,
+        code_format=template,
+        unique_id="demo",
     )
