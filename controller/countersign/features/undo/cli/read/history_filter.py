@@ -59,9 +59,16 @@ class HistoryFilter(NamedTuple):
         return (
             self.by.casefold() in ("", *entry.agents, entry.username.casefold())
             and (self.since is None or entry.at >= self.since)
-            and self.namespace in ("", entry.place.effective_namespace)
+            and self._matches_namespace(entry.place)
             and (not self.names or any(self.matches_name(name, entry) for name in self.names))
         )
+
+    def _matches_namespace(self, place: ObjectLocation) -> bool:
+        """As in kubectl, `-n` does not apply to KIND/NAME of a cluster-scoped object."""
+        if self.namespace in ("", place.effective_namespace):
+            return True
+        is_named = any("/" in name and is_name_of_object(name, place) for name in self.names)
+        return is_named and not place.effective_namespace
 
     def matches_name(self, name: str, entry: HistoryEntry) -> bool:
         if is_name_of_entry(name, entry) or is_name_of_object(name, entry.place):

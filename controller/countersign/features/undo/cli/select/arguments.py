@@ -1,6 +1,7 @@
 """Turns the arguments of `undo` into a Selection. The functions raise CountersignError."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from itertools import chain
 from typing import assert_never
 
 from countersign.features.undo.cli.context import Context
@@ -16,6 +17,7 @@ from countersign.features.undo.cli.select.causes import describe_choice, select_
 from countersign.features.undo.cli.select.changes import select_changes
 from countersign.features.undo.cli.select.deletions import (
     describe_older_deletions,
+    find_approved_deletions,
     list_records_named,
     select_executed,
 )
@@ -33,6 +35,7 @@ from countersign.features.undo.cli.select.names import (
     RetainedDisks,
     UnusableName,
     decide_name,
+    decide_one_of_several_names,
 )
 from countersign.features.undo.cli.select.scope import read_history_for_undo
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
@@ -78,13 +81,34 @@ def _select_by_filter(context: Context, history: History, wanted: HistoryFilter)
             causes.append(named[0])
         else:
             others.append(name)
+    if others and recorded and not (wanted.by or wanted.since):
+        deletions = _find_deletions_of_objects(context, history, wanted._replace(names=others))
+        causes += chain.from_iterable(deletions.values())
+        others = [name for name in others if name not in deletions]
     if not causes:
         return select_changes(context, history, wanted)
     selection = Selection(SelectionKind.CHANGES, history)
     if others:
         selection = select_changes(context, history, wanted._replace(names=others))
     cascades = read_cascades(context.reader, history, history.scope)
-    return selection._replace(causes=causes, cascades=cascades)
+    selected = [change.entry for change in selection.changes if change.selected]
+    selected += [cause for cause in causes if not cause.always]
+    records = find_approved_deletions(context.records, selected)
+    return selection._replace(records=records, causes=causes, cascades=cascades)
+
+
+def _find_deletions_of_objects(
+    context: Context, history: History, wanted: HistoryFilter
+) -> dict[str, Sequence[HistoryEntry]]:
+    facts = _read_facts(context, history, wanted, {})
+    deletions = {}
+    for name in wanted.names:
+        meaning = decide_one_of_several_names(facts, name)
+        if isinstance(meaning, UnusableName):
+            raise CountersignError(meaning.explanation)
+        if isinstance(meaning, DeletionInHistory):
+            deletions[name] = meaning.causes
+    return deletions
 
 
 def _read_facts(

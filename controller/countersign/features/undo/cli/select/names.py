@@ -1,7 +1,7 @@
 """Decides what the single NAME in `undo NAME` means: one pure function of all known facts.
 
 The list of `undo` asks the same function, so a name that it prints selects what it has listed.
-Several names, or a name with `--by` or `--since`, are only a filter (read/history_filter.py).
+A name with `--by` or `--since` is only a filter (read/history_filter.py).
 
 To add a kind of name, add a rule. name_facts.py reads what it must know, from the part of the
 history that scope.py chooses. For a new `Meaning`, mypy names the `match` that needs a case.
@@ -118,6 +118,14 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
     if name in facts.approved:
         return LatestChange(facts.approved[name].name)
     # 7.
+    return LatestChange(name)
+
+
+def decide_one_of_several_names(facts: NameFacts, name: str) -> Meaning:
+    """Rule 2 applies to a deletion that only `Always` has recorded, and rule 7 to all else."""
+    deletion = _find_latest_deletion(facts, name)
+    if deletion and deletion.causes[0].always and not _is_outdated(facts, name, deletion):
+        return _require_one_namespace(name, deletion)
     return LatestChange(name)
 
 
