@@ -17,6 +17,7 @@ from countersign.features.undo.cli.read.presence import (
     is_server_error,
 )
 from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import (
     JsonObject,
     get_list,
@@ -29,6 +30,9 @@ _PAGE_SIZE: Final = 500
 _MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
 # For more names than this, one list is faster than a request for each.
 _MAX_NAMED_GETS: Final = 10
+# Others' objects of these kinds can take hundreds of MiB, so they are not listed to find a few.
+_LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
+_MAX_LARGE_GETS: Final = 50
 # The API server's 404 for a path that it does not serve. For a missing object, it names the object.
 _NOT_SERVED: Final = "the server could not find the requested resource"
 
@@ -94,11 +98,15 @@ def try_reading_live_objects(
     calls = []
     for kind, by_namespace in kinds.items():
         collections = by_namespace
-        if len(by_namespace) > _MAX_NAMESPACED_LISTS:
+        is_large = kind.qualified_resource in _LARGE_KINDS
+        if len(by_namespace) > _MAX_NAMESPACED_LISTS and not is_large:
             collections = {"": set[ObjectLocation]().union(*by_namespace.values())}
         for namespace, wanted in collections.items():
-            collection = kind._replace(namespace=namespace)
-            calls.append(partial(_try_reading_collection, cluster, collection, wanted))
+            read = partial(_try_reading_collection, cluster, kind._replace(namespace=namespace))
+            if is_large and len(wanted) <= _MAX_LARGE_GETS:
+                calls += [partial(read, {place}) for place in wanted]
+            else:
+                calls.append(partial(read, wanted))
     live: dict[ObjectLocation, Live] = {}
     for part in run_concurrently(*calls):
         live |= part
@@ -122,7 +130,9 @@ def _read_collection(
     try:
         if len(wanted) == 1:
             return [cluster.send_raw_request("get", min(wanted).api_path)]
-        return list(_list_served_kind(cluster, collection.collection_path))
+        names = {place.name for place in wanted}
+        listed = _list_served_kind(cluster, collection.collection_path)
+        return [document for document in listed if get_name(document) in names]
     except KubectlError as error:
         if not error.is_not_found:
             raise
