@@ -240,11 +240,11 @@ def test_fields_that_controllers_fill_in_do_not_count_as_differences(cluster):
     assert cluster.undo(*changes, privileged=True) == 0
 
 
-def test_list_has_one_row_for_an_application_and_then_what_is_left(cluster):
+def test_list_has_one_row_for_an_application_and_one_for_what_it_leaves(cluster):
     cluster.install()
     cluster.uninstall()
     cluster.delete_cluster_object(cluster.create(build("ClusterRole", "other", "")))
-    assert list_deletions(cluster).count(" ago ") == 1
+    assert list_deletions(cluster).count(" ago ") == 2
     cluster.undo(**PRUNE, privileged=True)
     assert list_rows(cluster) == ["clusterroles/other"]
     assert cluster.undo("clusterroles/other", privileged=True) == 0

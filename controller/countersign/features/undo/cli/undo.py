@@ -51,6 +51,7 @@ def _build_parser() -> argparse.ArgumentParser:
             ["--all-deletions"],
             "with -n and --since, restore everything that was deleted in that namespace since then, whoever deleted it",
         ),
+        (["--list-all"], "list all deletions that can be restored, also the older ones"),
         (["--created"], "also delete the objects that the agent created"),
         (
             ["--into-existing"],
@@ -112,7 +113,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         explain_permission_errors(cluster, command),
     ):
         if not any(choice):
-            print_restorable_deletions(cluster, terminal, now)
+            print_restorable_deletions(cluster, terminal, now, list_all=options.list_all)
             return 0
         from countersign.cli.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
         from countersign.features.undo.cli.run import undo_changes  # noqa: PLC0415  # Likewise
@@ -153,6 +154,8 @@ def _parse_arguments(
     options = parser.parse_intermixed_args(words)
     if timeout is not None:
         options.wait = timeout
+    if options.list_all and (options.name or options.by or options.since or options.namespace):
+        parser.error("argument --list-all: it only lists, so leave out NAME, -n, --by and --since")
     if options.all_deletions:
         _check_filters_of_all_deletions(parser, options)
     return options

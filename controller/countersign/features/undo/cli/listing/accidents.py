@@ -1,22 +1,18 @@
 """Groups the deletions that `recordDeletions: Always` has recorded into accidents."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime
+from collections.abc import Iterable, Sequence
 
 from countersign.features.undo.cli.read.cascades import (
     is_by_controller,
-    is_near_any,
-    list_deleted_just_before,
 )
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
-from countersign.features.undo.history.entry import UNKNOWN_USER, HistoryEntry
+from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import DEFINITIONS
 
 
-def group_into_accidents(roots: Sequence[HistoryEntry]) -> list[list[HistoryEntry]]:
+def group_into_accidents(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
     """Each accident begins with its latest deletion."""
-    roots = _drop_parts_of_applications(roots)
     accidents = []
     by_namespace: defaultdict[str, list[list[HistoryEntry]]] = defaultdict(list)
     for prune in _group_into_prunes(roots):
@@ -31,45 +27,37 @@ def group_into_accidents(roots: Sequence[HistoryEntry]) -> list[list[HistoryEntr
     return accidents
 
 
-def is_major(root: HistoryEntry) -> bool:
+def choose_accidents(
+    accidents: Iterable[list[HistoryEntry]], limit: int
+) -> list[list[HistoryEntry]]:
+    """The newest get half of the rows. For the other half, namespaces and CRDs come first."""
+    newest_first = sorted(accidents, key=lambda roots: roots[0].at, reverse=True)
+    older = sorted(newest_first[limit // 2 :], key=lambda roots: not any(map(_is_major, roots)))
+    return [*newest_first[: limit // 2], *older][:limit]
+
+
+def _is_major(root: HistoryEntry) -> bool:
     """Whether it deleted a namespace, or a CRD that may have had objects."""
     if root.place.qualified_resource == DEFINITIONS:
         return root.object_count != 0
     return root.place.qualified_resource == "namespaces"
 
 
-def _drop_parts_of_applications(roots: Sequence[HistoryEntry]) -> list[HistoryEntry]:
-    """Leaves out what an application had outside its namespace, if that went in the same minutes.
-
-    An example is a chart's ClusterRole. Undoing the deletions inside the namespace restores such
-    an object, or names it. If it is still absent after that undo, it gets a row of its own.
-    """
-    times: defaultdict[str, list[datetime]] = defaultdict(list)
-    for root in sorted(roots, key=lambda entry: entry.at):
-        if _is_inside(root) and root.author:
-            times[root.username].append(root.at)
-            times[UNKNOWN_USER].append(root.at)
-    return [
-        root
-        for root in roots
-        if _is_inside(root) or is_major(root) or not is_near_any(root.at, times[root.username])
-    ]
-
-
-def _is_inside(root: HistoryEntry) -> bool:
-    return bool(root.place.effective_namespace) and not root.is_cluster_copy
-
-
-def _group_into_prunes(roots: Iterable[HistoryEntry]) -> Iterator[list[HistoryEntry]]:
-    """Each group begins with its latest deletion."""
-    by_user: defaultdict[tuple[str, str], set[HistoryEntry]] = defaultdict(set)
-    for root in roots:
-        by_user[root.username, root.place.effective_namespace].add(root)
-    for left in by_user.values():
-        while left:
-            prune = list_deleted_just_before(max(left, key=lambda entry: entry.at), left)
-            left.difference_update(prune)
-            yield prune
+def _group_into_prunes(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
+    """Groups one user's deletions in a namespace, or outside all. Each begins with the latest."""
+    prunes = []
+    earliest: dict[tuple[str, str, str], list[HistoryEntry]] = {}
+    for root in sorted(roots, key=lambda entry: entry.at, reverse=True):
+        is_namespace = root.place.qualified_resource == "namespaces"
+        # These never join a later deletion.
+        is_last = is_namespace or not (root.author or root.place.namespace)
+        within = root.uid if is_last else root.namespace_uid
+        key = (root.username, root.place.effective_namespace, within)
+        if is_last or key not in earliest or earliest[key][0].at - root.at > LONGEST_PRUNE:
+            earliest[key] = []
+            prunes.append(earliest[key])
+        earliest[key].append(root)
+    return prunes
 
 
 def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[HistoryEntry]]:

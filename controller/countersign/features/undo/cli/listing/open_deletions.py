@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.listing.releases import find_outdated_revisions
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.cascades import is_by_controller, is_housekeeping
@@ -30,7 +30,6 @@ _IRREPLACEABLE_KINDS: Final = ("namespaces", "secrets", CLAIMS)
 
 
 def list_open_roots(
-    cluster: KubectlClient,
     reader: HistoryReader,
     history: History,
     cascades: Cascades,
@@ -41,10 +40,12 @@ def list_open_roots(
     A root is offered if its object is absent, terminating or unreadable. If a newer object has its
     name, it is offered unless every object of its cascade has been replaced (`_find_replaced`).
     """
-    open_entries = _find_open_cascades(history, cascades, records)
+    open_entries = find_open_cascades(history, cascades, records)
     for hook in find_finished_hooks(reader, history, list(open_entries)):
         del open_entries[hook]
-    live = try_reading_live_objects(cluster, (root.place for root in open_entries))
+    for revision in find_outdated_revisions(reader.cluster, open_entries):
+        del open_entries[revision]
+    live = try_reading_live_objects(reader.cluster, (root.place for root in open_entries))
     absent = []
     recreated = []
     maybe_replaced = []
@@ -55,20 +56,23 @@ def list_open_roots(
         elif get_uid(found.document) != root.uid:  # Otherwise the deletion never took place.
             recreated.append(root)
             maybe_replaced += entries
-    replaced = _find_replaced(cluster, reader, history, maybe_replaced)
+    replaced = _find_replaced(reader, history, maybe_replaced)
     not_replaced = [root for root in recreated if not replaced.issuperset(open_entries[root])]
     return absent + not_replaced
 
 
-def _find_open_cascades(
+def find_open_cascades(
     history: History, cascades: Cascades, records: Sequence[DeletionRecord]
 ) -> dict[HistoryEntry, list[HistoryEntry]]:
     """Returns the open deletions of each cascade by its root, if `Always` has recorded one of them.
 
     It leaves out Kubernetes' own housekeeping, and the roots that belong to one of the `records`.
     """
+    latest = {entry.place: entry for entry in cascades.deletions.values()}
     open_entries = {}
     for root in cascades.roots:
+        if root.name in history.undone and root != latest[root.place]:
+            continue  # It was restored, and what is absent now belongs to the later deletion.
         entries = [entry for entry in cascades.expand([root]) if is_open(history, entry)]
         if is_housekeeping(root) or not any(entry.always for entry in entries):
             continue
@@ -86,15 +90,15 @@ def is_open(history: History, entry: HistoryEntry) -> bool:
 
 
 def _find_replaced(
-    cluster: KubectlClient, reader: HistoryReader, history: History, entries: Sequence[HistoryEntry]
+    reader: HistoryReader, history: History, entries: Sequence[HistoryEntry]
 ) -> set[HistoryEntry]:
     """Returns the deletions whose objects were created again, so that nobody wants the old ones.
 
-    Either a controller has replaced the object as a routine, or `undo` would find nothing to do to
-    the newer one.
+    Either Helm or a controller has replaced the object as a routine, or `undo` would find nothing
+    to do to the newer one.
     """
-    live = try_reading_live_objects(cluster, (entry.place for entry in entries))
-    replaced = set()
+    live = try_reading_live_objects(reader.cluster, (entry.place for entry in entries))
+    replaced = find_outdated_revisions(reader.cluster, entries)
     doubtful = []
     for entry in entries:
         found = live[entry.place]

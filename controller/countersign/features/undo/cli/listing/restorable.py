@@ -4,6 +4,7 @@ A row shows an object's name only if `decide_name` takes that name to mean the r
 """
 
 import shlex
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from itertools import chain
@@ -11,16 +12,20 @@ from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
 from countersign.cli.terminal import Terminal
-from countersign.features.undo.cli.listing.accidents import group_into_accidents, is_major
-from countersign.features.undo.cli.listing.open_deletions import is_open, list_open_roots
+from countersign.features.undo.cli.context import Context, UndoOptions
+from countersign.features.undo.cli.listing.folding import Accident, fold_accidents
+from countersign.features.undo.cli.listing.open_deletions import is_open
+from countersign.features.undo.cli.listing.releases import list_uninstalled_releases
+from countersign.features.undo.cli.listing.search import find_accidents
+from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.read.cascades import (
     format_all_deletions_flags,
-    read_cascades,
 )
-from countersign.features.undo.cli.read.history import EVERYTHING, History, HistoryScope
+from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import list_retained_volumes
+from countersign.features.undo.cli.read.live import list_retained_volumes, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -32,7 +37,6 @@ from countersign.features.undo.cli.report.deletions import (
     print_deletion_list,
 )
 from countersign.features.undo.cli.select.deletions import (
-    build_scope_of_records,
     list_entries_of_record,
     select_executed,
 )
@@ -43,60 +47,50 @@ from countersign.features.undo.cli.select.names import (
     Meaning,
     RetainedDisks,
     decide_name,
+    decide_one_of_several_names,
 )
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, get_uid, is_terminating
 from countersign.kube.times import render_time
+from countersign.kube.words import format_truncated_list
 
 _MAX_ACCIDENTS: Final = 30
+_MAX_RELEASES: Final = 2
 
 
-def print_restorable_deletions(cluster: KubectlClient, terminal: Terminal, now: datetime) -> None:
+def print_restorable_deletions(
+    cluster: KubectlClient, terminal: Terminal, now: datetime, *, list_all: bool = False
+) -> None:
     """Raises CountersignError."""
     records, volumes, reader = run_concurrently(
         lambda: list_deletion_records(cluster, terminal),
         lambda: list_retained_volumes(cluster),
         lambda: HistoryReader(cluster),
     )
-    history = reader.read(_choose_scope(reader, records))
-    cascades = read_cascades(reader, history, history.scope)
-    accidents = group_into_accidents(list_open_roots(cluster, reader, history, cascades, records))
-    # Namespaces and CRDs come first, so that other deletions do not push them off the list.
-    accidents.sort(key=lambda roots: (is_major(roots[0]), roots[0].at), reverse=True)
-    shown = accidents[:_MAX_ACCIDENTS]
+    found = find_accidents(reader, records, sys.maxsize if list_all else _MAX_ACCIDENTS)
+    history = found.history
+    context = Context(cluster, terminal, UndoOptions(), now, reader, records)
+    accidents = fold_accidents(context, found)
     executed = select_executed(cluster, reader, history, records)
     restorable = _select_restorable(executed, volumes)
-    names = {_name_object(roots[0].place) for roots in shown}
+    names = {name for accident in accidents for name in _group_by_name(accident.roots)}
     for record in restorable:
         names.update((record.display_name, *record.namespaces))
     facts = read_name_facts(
         cluster,
         history,
         HistoryFilter(names=sorted(names)),
-        cascades=cascades,
+        cascades=found.cascades,
         records=records,
         executed=executed,
         approved={},
     )
-    rows = _build_rows(facts, history, shown, restorable, volumes)
-    print_deletion_list(terminal, rows, len(accidents) - len(shown), now)
-
-
-def _choose_scope(reader: HistoryReader, records: Sequence[DeletionRecord]) -> HistoryScope:
-    """Returns the part of the history that the list needs.
-
-    That is all of it if `recordDeletions: Always` has recorded anything. Otherwise only the
-    records' deletions matter, and those of objects with the same names in the minutes before.
-    """
-    if reader.has_always_recorded():
-        return EVERYTHING
-    scope = build_scope_of_records(records)
-    if scope.since:
-        return scope._replace(since=scope.since - LONGEST_PRUNE)
-    return scope
+    rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
+    rows = _add_records(facts, history, rows, restorable, volumes)
+    print_deletion_list(terminal, _mark_terminating(cluster, rows), now, has_more=found.has_more)
 
 
 def _select_restorable(
@@ -118,10 +112,10 @@ def _select_restorable(
     return restorable
 
 
-def _build_rows(
+def _add_records(
     facts: NameFacts,
     history: History,
-    accidents: Sequence[Sequence[HistoryEntry]],
+    accidents: Sequence[DeletionRow],
     records: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
@@ -133,11 +127,12 @@ def _build_rows(
     disks = {record.target_uid: record for record in records if not record.scope}
     rows = []
     covered: set[str] = set()
-    for roots in accidents:
-        entries = facts.cascades.expand(roots)
-        own = [disks[entry.uid] for entry in entries if entry.uid in disks]
+    for row in accidents:
+        own = [disks[entry.uid] for entry in row.deletions if entry.uid in disks]
         covered.update(record.name for record in own)
-        rows.append(_build_accident_row(facts, history, roots, own))
+        released = [volume for record in own for volume in record.volumes]
+        until = min([row.until, *(record.until for record in own)])
+        rows.append(row._replace(volumes=released, until=until))
     left = [record for record in records if record.name not in covered]
     record_rows = _build_record_rows(facts, history, left, volumes)
     # An operator's clean-up after an approved deletion may be restored by the same command.
@@ -147,23 +142,50 @@ def _build_rows(
 
 
 def _build_accident_row(
-    facts: NameFacts,
-    history: History,
-    roots: Sequence[HistoryEntry],
-    disks: Sequence[DeletionRecord],
+    reader: HistoryReader, facts: NameFacts, history: History, accident: Accident
 ) -> DeletionRow:
-    meaning = decide_name(facts, _name_object(roots[0].place))
-    main = max(roots, key=lambda root: len(facts.cascades.expand([root])))
+    roots = [*accident.roots, *accident.joined]
+    deletions = facts.cascades.expand(roots)
+    main = max(accident.roots, key=lambda root: _rank_as_subject(facts, root))
+    subject = _describe_object(main.place)
+    if main.place.namespace and (releases := list_uninstalled_releases(reader, history, roots)):
+        subject = f"Helm release {format_truncated_list(releases, _MAX_RELEASES)} uninstalled"
     return DeletionRow(
-        at=roots[0].at,
+        at=max(root.at for root in roots),
         is_time_exact=True,
-        users=list(dict.fromkeys(root.username for root in reversed(roots))),
-        subject=_describe_object(main.place),
-        other_objects=_count_other_objects(history, facts.cascades.expand(roots), main.place),
-        volumes=[volume for record in disks for volume in record.volumes],
-        until=min([*(root.until for root in roots), *(record.until for record in disks)]),
-        arguments=_format_arguments(roots, is_named=_means_deletions(facts, meaning, roots)),
+        users=list(dict.fromkeys(root.username for root in reversed(accident.roots))),
+        subject=subject,
+        other_objects=_count_other_objects(history, deletions, main.place),
+        volumes=(),
+        until=min(root.until for root in roots),
+        arguments=_format_arguments(facts, accident.roots),
+        deletions=deletions,
     )
+
+
+def _rank_as_subject(facts: NameFacts, root: HistoryEntry) -> tuple[bool, int]:
+    is_holder = root.place.qualified_resource in ("namespaces", DEFINITIONS)
+    return is_holder, len(facts.cascades.expand([root]))
+
+
+def _mark_terminating(cluster: KubectlClient, rows: Sequence[DeletionRow]) -> list[DeletionRow]:
+    places = [place for row in rows for place in _list_maybe_terminating(row.deletions)]
+    live = select_present(try_reading_live_objects(cluster, places))
+    uids = {get_uid(document) for document in live.values() if is_terminating(document)}
+    return [
+        row._replace(is_terminating=any(entry.uid in uids for entry in row.deletions))
+        for row in rows
+    ]
+
+
+def _list_maybe_terminating(deletions: Sequence[HistoryEntry]) -> list[ObjectLocation]:
+    """A namespace terminates as long as any object in it, so it stands for those."""
+    uids = {entry.uid for entry in deletions}
+    return [
+        entry.place
+        for entry in deletions
+        if not (entry.place.namespace and entry.namespace_uid in uids)
+    ]
 
 
 def _count_other_objects(
@@ -175,6 +197,9 @@ def _count_other_objects(
 
 
 def _describe_object(place: ObjectLocation) -> str:
+    release, revision = parse_revision_name(place)
+    if release:
+        return f"revision {revision} of Helm release {release}"
     kinds = {"namespaces": "namespace", CLAIMS: "PVC", DEFINITIONS: "CRD"}
     if place.qualified_resource not in kinds:
         return place.display_name
@@ -213,12 +238,27 @@ def _list_meant_records(meaning: Meaning) -> list[DeletionRecord]:
             return []
 
 
-def _format_arguments(roots: Sequence[HistoryEntry], *, is_named: bool) -> str:
-    """Returns the arguments with which `undo` selects an accident. `roots` has the latest first.
+def _group_by_name(roots: Sequence[HistoryEntry]) -> dict[str, list[HistoryEntry]]:
+    """Returns the names that an accident's command may have, each with what it must select."""
+    if roots[0].place.effective_namespace:
+        return {_name_object(roots[0].place): list(roots)}
+    groups: dict[str, list[HistoryEntry]] = {}
+    for root in roots:
+        groups.setdefault(_name_object(root.place), []).append(root)
+    return groups
 
-    `is_named` means that the name of the latest deleted object selects all of these deletions.
-    """
+
+def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
+    """Returns the arguments with which `undo` selects an accident. `roots` has the latest first."""
+    groups = _group_by_name(roots)
+    if len(groups) > 1:
+        words = []
+        for name, own in sorted(groups.items()):
+            is_named = _means_deletions(facts, decide_one_of_several_names(facts, name), own)
+            words.append(name if is_named else own[0].name)
+        return shlex.join(words)
     last = roots[0]
+    is_named = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
     name = shlex.quote(_name_object(last.place))
     if len(roots) == 1 or not last.place.namespace:
         return name if is_named else last.name
@@ -258,6 +298,7 @@ def _build_record_rows(
                 volumes=record.volumes,
                 until=record.until,
                 arguments=shlex.quote(name),
+                deletions=entries,
                 approvers=record.signers,
             )
         )

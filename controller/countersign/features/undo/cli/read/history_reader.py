@@ -135,17 +135,19 @@ class HistoryReader:
                 undone[name] = [field for field in left if field in earlier]
         return undone
 
-    def has_always_recorded(self) -> bool:
-        """Whether `recordDeletions: Always` has recorded anything that the user may read."""
+    def list_always_recorded(self) -> list[HistoryEntry]:
+        """Returns the headers that `recordDeletions: Always` has written, if the user may read them."""
         if not self.store.namespace:
-            return False
-        path = f"{self.store.root}/configmaps"
+            return []
         try:
-            return any(list_all_pages(self.cluster, path, f"{LABEL_HISTORY}={ALWAYS}", limit="1"))
+            entries = map(
+                parse_history_entry, self._list("configmaps", f"{LABEL_HISTORY}={ALWAYS}")
+            )
+            return [entry for entry in entries if entry and is_valid_header(entry)]
         except KubectlError as error:
             if not error.is_forbidden:
                 raise
-            return False
+            return []
 
     def find_namespaces_of(self, name: str) -> set[str]:
         """Returns where the change or the undo run with this name took place, if there is one."""

@@ -32,11 +32,13 @@ class DeletionRow(NamedTuple):
     until: datetime
     arguments: str
     """With these, `undo` selects it."""
+    deletions: Sequence[HistoryEntry]
     approvers: Sequence[str] = ()
+    is_terminating: bool = False
 
 
 def print_deletion_list(
-    terminal: Terminal, rows: Sequence[DeletionRow], hidden: int, now: datetime
+    terminal: Terminal, rows: Sequence[DeletionRow], now: datetime, *, has_more: bool
 ) -> None:
     program = get_program_name()
     if not rows:
@@ -55,8 +57,10 @@ def print_deletion_list(
         for row in rows
     ]
     terminal.print_table(("DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"), cells)
-    if hidden:
-        terminal.print_line(f"{hidden} more are not shown, but can be restored too.")
+    if has_more:
+        terminal.print_line(
+            f"Older deletions are left out. To list them too, run: {program} undo --list-all"
+        )
 
 
 def _describe_users(row: DeletionRow) -> str:
@@ -72,9 +76,12 @@ def _describe_loss(row: DeletionRow) -> str:
         parts.append(format_count(row.other_objects, "other object"))
     if row.volumes:
         parts.append(format_volume_count_and_size(row.volumes))
-    if not parts:
-        return row.subject
-    return f"{row.subject} with {' and '.join(parts)}"
+    loss = row.subject
+    if parts:
+        loss += f" with {' and '.join(parts)}"
+    if row.is_terminating:
+        loss += " (still terminating)"
+    return loss
 
 
 def describe_approvers(record: DeletionRecord) -> str:

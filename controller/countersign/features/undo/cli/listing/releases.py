@@ -1,0 +1,58 @@
+"""Says what the deletion of one of Helm's revisions means for its release."""
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from functools import cache, partial
+from typing import Final
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.document import get_string
+from countersign.kube.times import parse_optional_time
+
+# An object's times have whole seconds, and come from another machine's clock than the history's.
+_CLOCK_SKEW: Final = timedelta(seconds=2)
+
+
+def list_uninstalled_releases(
+    reader: HistoryReader, history: History, deletions: Iterable[HistoryEntry]
+) -> list[str]:
+    """Helm marks the last revision before it deletes any. Raises KubectlError."""
+    latest = {}
+    for entry in sorted(deletions, key=lambda entry: parse_revision_name(entry.place)):
+        if release := parse_revision_name(entry.place)[0]:
+            latest[release] = entry
+    uninstalled = []
+    for change in reader.load_bodies(history, list(latest.values())):
+        status = get_string(change.body, "object", "metadata", "labels", "status")
+        if status in ("uninstalling", "uninstalled"):
+            uninstalled.append(parse_revision_name(change.entry.place)[0])
+    return uninstalled
+
+
+def find_outdated_revisions(
+    cluster: KubectlClient, deletions: Iterable[HistoryEntry]
+) -> set[HistoryEntry]:
+    """Returns the deleted revisions whose release has been installed or upgraded since."""
+    read_time = cache(partial(_read_deployment_time, cluster))
+    outdated = set()
+    for entry in deletions:
+        if release := parse_revision_name(entry.place)[0]:
+            deployed_at = read_time(entry.place.collection_path, release)
+            if deployed_at and deployed_at > entry.at - _CLOCK_SKEW:
+                outdated.add(entry)
+    return outdated
+
+
+def _read_deployment_time(cluster: KubectlClient, path: str, release: str) -> datetime | None:
+    """Returns None unless the release is known to be deployed."""
+    selector = f"owner=helm,status=deployed,name={release.partition('/')[2]}"
+    try:
+        revision = next(list_all_pages(cluster, path, selector), None)
+    except KubectlError:
+        return None
+    return parse_optional_time(get_string(revision, "metadata", "creationTimestamp"))

@@ -1,0 +1,68 @@
+"""Finds the accidents that the list shows, and reads only their namespaces.
+
+The headers of the entries that `recordDeletions: Always` has written give the *candidates*. Whether
+one is still open shows only in the whole history of its namespaces, and in the live objects.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from countersign.features.undo.cli.listing.accidents import choose_accidents, group_into_accidents
+from countersign.features.undo.cli.listing.open_deletions import find_open_cascades, list_open_roots
+from countersign.features.undo.cli.read.cascades import read_cascades
+from countersign.features.undo.cli.read.history import (
+    CLUSTER_SCOPE,
+    History,
+    HistoryScope,
+    build_scope,
+    join_scopes,
+)
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.select.deletions import build_scope_of_records
+from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
+from countersign.features.undo.history.entry import HistoryEntry
+
+
+class FoundAccidents(NamedTuple):
+    history: History
+    """It covers the accidents with their cascades, and the deletion records."""
+    cascades: Cascades
+    accidents: Sequence[Sequence[HistoryEntry]]
+    has_more: bool
+
+
+def find_accidents(
+    reader: HistoryReader, records: Sequence[DeletionRecord], limit: int
+) -> FoundAccidents:
+    """Raises KubectlError."""
+    recorded = Cascades(reader.list_always_recorded())
+    history = reader.read(_choose_first_scope(recorded, records))
+    unread = group_into_accidents(find_open_cascades(history, recorded, records))
+    batch_size = limit
+    while True:
+        batch = [root for roots in choose_accidents(unread, batch_size) for root in roots]
+        if batch:
+            history = reader.widen(history, _locate(recorded, batch))
+        unread = [roots for roots in unread if not history.scope.covers(_locate(recorded, roots))]
+        cascades = read_cascades(reader, history, history.scope)
+        accidents = group_into_accidents(list_open_roots(reader, history, cascades, records))
+        shown = choose_accidents([*accidents, *unread], limit)
+        if not any(roots in unread for roots in shown):
+            return FoundAccidents(history, cascades, shown, len(accidents) + len(unread) > limit)
+        batch_size *= 3  # Each round checks the earlier ones' deletions again.
+
+
+def _locate(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:
+    return build_scope(entry.place.effective_namespace for entry in cascades.expand(roots))
+
+
+def _choose_first_scope(recorded: Cascades, records: Sequence[DeletionRecord]) -> HistoryScope:
+    """Without `Always`, only the records' deletions matter, and their namesakes just before."""
+    scope = build_scope_of_records(records)
+    if recorded.deletions:
+        namespaces = [namespace for record in records for namespace in record.namespaces]
+        return join_scopes(scope, build_scope([CLUSTER_SCOPE, *namespaces]))
+    if scope.since:
+        return scope._replace(since=scope.since - LONGEST_PRUNE)
+    return scope
