@@ -1,9 +1,8 @@
 """Says what the deletion of one of Helm's revisions means for its release."""
 
 from collections.abc import Iterable
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cache, partial
-from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
@@ -13,9 +12,6 @@ from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import get_string
 from countersign.kube.times import parse_optional_time
-
-# An object's times have whole seconds, and come from another machine's clock than the history's.
-_CLOCK_SKEW: Final = timedelta(seconds=2)
 
 
 def list_uninstalled_releases(
@@ -43,7 +39,8 @@ def find_outdated_revisions(
     for entry in deletions:
         if release := parse_revision_name(entry.place)[0]:
             deployed_at = read_time(entry.place.collection_path, release)
-            if deployed_at and deployed_at > entry.at - _CLOCK_SKEW:
+            # A creationTimestamp has whole seconds.
+            if deployed_at and deployed_at >= entry.at.replace(microsecond=0):
                 outdated.add(entry)
     return outdated
 
