@@ -414,7 +414,8 @@ class HistoryCluster(FakeRetentionCluster):
         return self._store(document)
 
     def _store_in_history(self, document):
-        return self._store({**document, "metadata": {**document["metadata"], "namespace": STORE}})
+        added = {"namespace": STORE, "creationTimestamp": render_time(self.time)}
+        return self._store({**document, "metadata": {**document["metadata"], **added}})
 
     def _store(self, document):
         document["metadata"]["resourceVersion"] = str(next(self._numbers))

@@ -10,6 +10,7 @@ from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrentl
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.rewind import list_unreverted_fields
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.history_store import HistoryStore
 from countersign.features.undo.cli.read.live import read_username
@@ -24,6 +25,7 @@ from countersign.features.undo.history.entry import (
     HistoryEntry,
     ObjectLocation,
     compress_body,
+    decompress_body,
 )
 from countersign.features.undo.history.fields import format_field_path
 from countersign.features.undo.history.kinds import must_store_history_in_secret
@@ -126,6 +128,7 @@ class UndoJournal:
         Returns False if that failed.
         """
         finished = [mark for step in steps for mark in _list_finished_changes(step)]
+        finished += [(name, []) for name in self._list_deletions_of_bound_claims(steps)]
         done = {name: left for name, left in finished if not self._is_marked(name, left)}
         if not (done and self._store.is_on):
             return True
@@ -136,6 +139,20 @@ class UndoJournal:
         head = self._build_entry_config_map(entry, steps[0], packed)
         head["metadata"]["labels"][LABEL_FINISHED] = "true"
         return bool(self._create_objects("configmaps", [head]))
+
+    def _list_deletions_of_bound_claims(self, steps: Sequence[UndoStep]) -> Iterator[str]:
+        """A PVC may return as it was saved with its disk. Its step then lacks the history's entry."""
+        volumes = {
+            step.place: get_volume_name(step.wanted)
+            for step in steps
+            if step.action is UndoAction.NOTHING
+            and any(change.is_from_operator for change in step.changes)
+        }
+        for name, stored in self._stored.items():
+            if volume := volumes.get(stored.entry.place):
+                deleted = get_mapping(decompress_body(stored.packed_body), "object")
+                if get_volume_name(deleted) == volume:
+                    yield name
 
     def _is_marked(self, entry_name: str, open_fields: Sequence[str]) -> bool:
         """Whether earlier runs have undone at least as much of this change."""

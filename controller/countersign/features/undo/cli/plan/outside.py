@@ -31,8 +31,13 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     history = context.reader.widen(draft.history, build_scope([CLUSTER_SCOPE]))
     draft = draft._replace(history=history)
     planned = {step.place.key for step in draft.steps}
-    nearby = list_cluster_deletions_near(history, [step.deletions[-1].entry for step in restored])
-    candidates = [entry for entry in nearby if entry.place.key not in planned]
+    deletions = [step.deletions[-1].entry for step in restored]
+    ended = max(deletion.at for deletion in deletions)
+    candidates = [
+        entry
+        for entry in list_cluster_deletions_near(history, deletions)
+        if not (entry.place.key in planned or context.reader.was_undone_before(entry, ended))
+    ]
     if not candidates:
         return draft
     application = Application(restored, draft.needed, ServedKinds(context.cluster))

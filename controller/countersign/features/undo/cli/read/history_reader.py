@@ -6,6 +6,7 @@ reads again only after it has waited for a deletion (`refresh`), or when it need
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from functools import cached_property
 from typing import Final
 
@@ -46,6 +47,7 @@ from countersign.kube.document import (
     get_string,
     parse_json,
 )
+from countersign.kube.times import parse_optional_time
 
 ADMINISTRATOR_HINT: Final = ", but a cluster administrator can"
 """Follows "you may not read …" in messages for people. `-o json` leaves it out."""
@@ -123,12 +125,25 @@ class HistoryReader:
         return list(stored.values()), invalid
 
     @cached_property
+    def _marks(self) -> list[tuple[JsonObject, datetime | None]]:
+        """For each earlier run, the changes that it has undone, and when."""
+        marks = []
+        for marker in self._list("configmaps", f"{LABEL_FINISHED}=true"):
+            body = decompress_body(get_string(marker, "binaryData", BODY_KEY))
+            # Its header has the time of the user's machine, which may be wrong.
+            at = parse_optional_time(get_string(marker, "metadata", "creationTimestamp"))
+            marks.append((get_mapping(body, "undone"), at))
+        return marks
+
+    def was_undone_before(self, entry: HistoryEntry, time: datetime) -> bool:
+        latest = time.replace(microsecond=0)  # A creationTimestamp has whole seconds.
+        return any(entry.name in marked and at and at < latest for marked, at in self._marks)
+
+    @cached_property
     def _undone(self) -> Mapping[str, Sequence[str]]:
         """A field is left only if every run that has undone its change has left it."""
         undone: dict[str, list[str]] = {}
-        for marker in self._list("configmaps", f"{LABEL_FINISHED}=true"):
-            body = decompress_body(get_string(marker, "binaryData", BODY_KEY))
-            marked = get_mapping(body, "undone")
+        for marked, _ in self._marks:
             for name in marked:
                 left = list(get_list(marked, name))
                 earlier = undone.setdefault(name, left)
