@@ -32,7 +32,7 @@ _MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-
 _MAX_NAMED_GETS: Final = 10
 # Others' objects of these kinds can take hundreds of MiB, so they are not listed to find a few.
 _LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
-_MAX_LARGE_GETS: Final = 50
+_MAX_LARGE_GETS: Final = 25
 # The API server's 404 for a path that it does not serve. For a missing object, it names the object.
 _NOT_SERVED: Final = "the server could not find the requested resource"
 
