@@ -17,6 +17,8 @@ JsonObject: TypeAlias = Mapping[str, Any]
 """A JSON object that we only read."""
 
 _EMPTY: Final[JsonObject] = {}
+# A check for `dict` is several times as fast as one for `Mapping`, and nearly always enough.
+_MAPPINGS: Final = (dict, Mapping)
 _MAX_API_DEPTH: Final = 200
 # Matches a whole JSON string or one bracket, so that brackets inside strings are not counted.
 _STRING_OR_BRACKET: Final = r'"(?>[^"\\]++|\\.)*+"|[{}\[\]]'
@@ -113,14 +115,15 @@ def copy_json(value: Any) -> Any:
 def get_mapping(tree: Any, *path: str) -> JsonObject:
     """The JSON object at a path, or an empty one if the value is absent or has another type."""
     for step in path:
-        tree = tree.get(step) if isinstance(tree, Mapping) else None
-    return tree if isinstance(tree, Mapping) else _EMPTY
+        tree = tree.get(step) if isinstance(tree, _MAPPINGS) else None
+    return tree if isinstance(tree, _MAPPINGS) else _EMPTY
 
 
 def get_string(tree: Any, *path: str) -> str:
     """The string at a path, or "" if the value is absent or has another type."""
-    value = get_mapping(tree, *path[:-1]).get(path[-1])
-    return value if isinstance(value, str) else ""
+    for step in path:
+        tree = tree.get(step) if isinstance(tree, _MAPPINGS) else None
+    return tree if isinstance(tree, str) else ""
 
 
 def get_string_map(tree: Any, *path: str) -> dict[str, str]:

@@ -37,9 +37,11 @@ def find_unrestored_copies(
             continue
         if first.entry.operation == CREATE and (deletion.undone or not first.undone):
             is_covered = _is_scratch(of_object, created=created)
-        else:
-            restored = restored or copy
+        elif restored:
             is_covered = not compare_with_recreated(deletion.entry.place, copy, restored)
+        else:
+            restored = copy
+            is_covered = True
         if not (is_covered or deletion.undone) and _is_restorable_by_name(deletion):
             unrestored.append(deletion)
     return unrestored
