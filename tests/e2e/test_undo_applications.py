@@ -14,6 +14,8 @@ She runs each command as a dry run, for real, and again, and then follows its ad
 tests/features/undo/cli/test_failing_reads.py tests the sixth. The fifth has further stories, in which
 a database is deleted after its operator: `undo` must not let that operator finish the deletion.
 
+The accident must also be in the list, and a row must leave it once its command has succeeded.
+
 A seed decides the whole story. UNDO_MODEL_SEED and UNDO_MODEL_STEPS choose other seeds, and
 UNDO_MODEL_PLUGIN the commit whose plugin Alice uses.
 """
@@ -36,7 +38,8 @@ from tests.e2e._installing import installed, recording_environment
 from tests.e2e._stories import FEATURES, OPERATOR_FEATURES, draw_operator_story, draw_story
 from tests.e2e._undo_facts import erase_entries, read_objects
 from tests.e2e._undo_laws import Oracle
-from tests.e2e._undo_output import UNDO, list_advice, list_rows
+from tests.e2e._undo_list import DeletionList
+from tests.e2e._undo_output import UNDO, list_advice
 from tests.e2e._undoing import run_listed_commands
 from tests.e2e._versions import Plugin
 
@@ -61,7 +64,7 @@ class Recovery:
     def __init__(self, accident, alice):
         self.accident = accident
         self.oracle = Oracle(accident, alice)
-        self.alice = alice
+        self.list = DeletionList(self.oracle)
         self.tried = set()
         self.flags = ""
         if "no --privileged at first" not in accident.story:
@@ -70,7 +73,9 @@ class Recovery:
             self.flags += " --wait=3s"
 
     def play(self):
-        failed = self._try_all(self._list_commands())
+        commands = self._list_commands()
+        self.list.check_latest_is_listed()
+        failed = self._try_all(commands)
         if self.accident.obstacles:
             self.accident.remove_obstacles()
             self.tried.clear()
@@ -87,12 +92,7 @@ class Recovery:
 
     def _list_commands(self):
         accident = self.accident
-        listed = self.alice.run(UNDO)
-        print(f"$ {UNDO}\n{listed.text}")
-        assert listed.code == 0
-        names = [accident.application.token, *accident.requests.values()]
-        names += [entry.name for entry in self.oracle.entries]
-        commands = list_rows(listed.text, names)
+        commands = self.list.read()
         accident.dice.shuffle(commands)
         if accident.has_agent_acted:
             commands.append(f"{UNDO} --by {AGENT} -n {accident.namespace}")
@@ -109,6 +109,8 @@ class Recovery:
     def _try(self, command, is_advice=False):
         self.tried.add(command)
         first, second = self.oracle.judge_undo(command)
+        if second.status == 0:
+            self.list.check_row_is_gone(command)
         remedy = self._choose_remedy(command, first, second)
         missing = self.oracle.list_missing(first.after)
         has_mended = self.oracle.list_missing(first.before) - missing
