@@ -10,25 +10,31 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from datetime import timedelta
 from itertools import product
 from typing import Any
 
 from countersign.api.history import NAME as HISTORY
-from countersign.api.types import GroupResource, Mode, ProtectFrom, Suspension
-from countersign.features.undo.history.always_scope import RecordedNamespaces
-from countersign.features.undo.history.webhook_configuration import (
-    ApprovedDeletionTargets,
-    build_always_webhook,
-    build_history_webhooks,
-    build_retained_data_discard_webhook,
-)
+from countersign.api.history import get_history_namespace
+from countersign.api.types import GroupResource, Mode, ProtectFrom, RecordDeletions, Suspension
+from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.webhook_configuration import ApprovedDeletionTargets
 from countersign.operator.protection.compile import build_admission_objects
+from countersign.policies.objects import get_collection_path
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
-from countersign.policies.shards import split_identities_into_cel_shards
 from tests.docs.markdown import fill_sections, format_table
 from tests.policies import _hardened as hardened
 from tests.support.cloud import DEPLOYER
-from tests.support.objects import NOW, build_environment, build_identity, build_person
+from tests.support.objects import (
+    NOW,
+    build_environment,
+    build_identity,
+    build_namespace,
+    build_person,
+    build_snapshot,
+)
+from tests.support.operator import ROLE, OperatorHarness
+from tests.support.world import InMemoryCluster
 
 # By configuration, a pattern for the names of its webhooks, and the requests that they match.
 _WEBHOOKS = {
@@ -42,7 +48,7 @@ _WEBHOOKS = {
         "people(-inside)?": "A person makes a protected change, where `protectFrom` is `People` or `Everyone`.",
         "people-cloud": "A person uses a registered cloud account, where `protectFrom` includes people.",
         "everyone(-inside)?": "A machine deletes data, where `protectFrom` is `Everyone`.",
-        "(people|everyone|own)-trial.*": "A person or a machine makes a change that only an environment in Audit mode protects.",
+        "(people|people-cloud|everyone|own)-trial.*": "A person or a machine makes a change that only an environment in Audit mode protects.",
         "own": "Somebody creates, changes or deletes Countersign's configuration: an AgentIdentity, Reviewer or ProtectedEnvironment.",
         "approvals": "Somebody creates an Approval.",
         "revocations": "A person rejects a change request, or somebody only removes keys from a Reviewer. The two webhooks above leave these [revocations](../reference/decision-rules.md#revocations) out.",
@@ -55,8 +61,10 @@ _WEBHOOKS = {
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
         "aside": "A person changes an object with the label [`put-aside`](../reference/labels.md#used-internally), under the field manager of `undo`. The object must be saved first. On Gardener, this webhook fails open.",
-        "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
         "aside-deletions": "A person deletes an object with the label `put-aside`.",
+        "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
+        "always-(cluster|system)": "Anybody deletes one of [certain objects](../reference/change-history.md#objects-outside-namespaces) outside namespaces or in `kube-system`, if the environment `default` has that setting.",
+        "always-crds": "Anybody deletes a CRD, if `default` has that setting.",
         "discard": "A person discards retained data, where people's requests require approval.",
     },
     "countersign-label": {
@@ -134,11 +142,18 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
     suspended = build_identity("suspended", suspension=Suspension("3f9a1c2e", "bob", NOW))
     identities = (*hardened.IDENTITIES, suspended)
     environments = (
-        replace(hardened.DEFAULT, protect_from=ProtectFrom.EVERYONE, cloud_accounts=(DEPLOYER,)),
+        replace(
+            hardened.DEFAULT,
+            protect_from=ProtectFrom.EVERYONE,
+            cloud_accounts=(DEPLOYER,),
+            record_deletions=RecordDeletions.ALWAYS,
+            keep_deleted=timedelta(days=7),
+        ),
         replace(
             build_environment("trial"),
             protect_from=ProtectFrom.EVERYONE,
             mode=Mode.AUDIT,
+            cloud_accounts=(replace(DEPLOYER, name="trial"),),
             resources=(GroupResource("example.com", "queues"),),
         ),
     )
@@ -148,24 +163,24 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
         yield from (
             each.body for each in (*compiled, *build_fallback_policies_for_webhooks(compiled[-1]))
         )
+    history = build_namespace(get_history_namespace(hardened.SITE.namespace))
+    yield _reconcile_history_webhooks(build_snapshot(*identities, *environments, history))
+
+
+def _reconcile_history_webhooks(snapshot: Snapshot) -> Mapping[str, Any]:
+    """Returns the configuration that the operator writes while approved deletions are under way."""
+    world = InMemoryCluster()
+    world.put(ROLE, {})
+    world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{HISTORY}", {})
     deletions = ApprovedDeletionTargets(
         frozenset({"payments"}), frozenset({"uid"}), frozenset({"shop"})
     )
-    webhooks = build_history_webhooks(
-        hardened.SITE,
-        split_identities_into_cel_shards(identities).shards,
-        ("apps",),
-        deletions,
-        path="/history",
-        protects_from_people=True,
-        fail_open_deletions=deletions,
-    )
-    recorded = RecordedNamespaces(frozenset({"payments"}))
-    webhooks.append(build_always_webhook(hardened.SITE, ("apps",), recorded, "/deletions"))
-    yield {
-        "metadata": {"name": HISTORY},
-        "webhooks": [*webhooks, build_retained_data_discard_webhook(hardened.SITE)],
-    }
+    operator = OperatorHarness(world)
+    reconciler = operator.history_webhook
+    reconciler._get_cluster_config = lambda: hardened.SITE
+    reconciler._classify_approved_deletions = lambda *_: (set(), deletions, deletions)
+    operator.reconcile_once(reconciler, snapshot)
+    return world.objects[f"{get_collection_path('ValidatingWebhookConfiguration')}/{HISTORY}"]
 
 
 def _find_pattern(name: str, patterns: Mapping[str, object]) -> str:
