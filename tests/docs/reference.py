@@ -22,7 +22,7 @@ from tests.controlplane.paths import ROOT
 from tests.docs import metrics
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
-from tests.docs.denials import find_headings, render_denials_page, split_sentences
+from tests.docs.denials import extract_opening, find_headings, render_denials_page
 from tests.docs.markdown import GENERATED, escape
 from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
@@ -145,13 +145,11 @@ def _format_data_owners() -> Iterator[str]:
 
 
 def _format_agent_rules() -> Iterator[str]:
-    """Rules that would have the same row share it. Each name links to the whole denial, which
-    also gives the reason.
-    """
+    """Rules that would have the same row share it. Each name links to its explanation."""
     rows: dict[tuple[str, str], list[str]] = {}
     for rule in list_rules():
         in_audit = "denies" if rule.denies_in_audit else "allows"
-        sentence = split_sentences(rule.denial_message)[0]
+        sentence = extract_opening(rule.denial_message)
         opening = _REASON.split(sentence)[0].removesuffix(".")
         headings = find_headings(rule.denial_message)
         assert headings, f"add the denial of {rule.name} to tests/docs/refusal_index.yaml"

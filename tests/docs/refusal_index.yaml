@@ -1,5 +1,5 @@
 # The sections of docs/reference/denials-explained.md, in the page's order, with a few words of each denial that they explain.
-# `…` stands for any text. `make generate` writes the whole messages into the page, in the order of these excerpts.
+# `…` stands for any text. `make generate` writes each message's first sentence into the page, in the order of these excerpts.
 Waiting for approval:
 - "WAITING FOR HUMAN SIGNATURES: …"
 Waiting for your confirmation:

@@ -13,7 +13,7 @@ import re
 
 from countersign.decision import denial
 from countersign.decision.response import AdmissionAnswer
-from tests.docs.denials import PAGE, find_headings, format_message, split_sentences
+from tests.docs.denials import PAGE, extract_opening, find_headings
 from tests.docs.markdown import escape
 from tests.docs.pages import load_page
 from tests.docs.refusals import ANSWERS, INDEX, SAID, contains_quote
@@ -76,15 +76,20 @@ def test_page_and_index_have_the_same_sections() -> None:
     assert list(SECTIONS) == list(INDEX)
 
 
-def test_every_sentence_of_a_denial_is_in_its_section() -> None:
-    """The page shortens similar messages, but a search for any one sentence must find it."""
-    assert [
-        (heading, sentence)
-        for message, headings in HEADINGS.items()
-        for heading in headings
-        for sentence in split_sentences(format_message(message))
-        if escape(sentence) not in SECTIONS[heading]
-    ] == [], "run `make generate`"
+def test_search_for_a_denials_first_sentence_finds_only_its_section() -> None:
+    for message, headings in HEADINGS.items():
+        opening = escape(extract_opening(message))
+        found = [heading for heading, text in SECTIONS.items() if opening in text]
+        assert found == headings, opening
+
+
+def test_page_for_programs_has_every_outcome_and_cause() -> None:
+    page = load_page("docs/agents/handle-denials.md")
+    causes = {cause for answers in ANSWERS.values() for each in answers for cause in each.causes}
+    outcomes = {value for name, value in causes if name == "outcome"}
+    table = page.section("Which denials to retry").text
+    assert set(re.findall(r"(?m)^\| `(\w+)` \|", table)) - {"outcome"} == outcomes
+    assert {name for name, _ in causes} <= set(page.inline_code())
 
 
 def test_every_quoted_denial_matches_a_message_in_the_code() -> None:
