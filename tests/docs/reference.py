@@ -23,7 +23,7 @@ from tests.docs import metrics
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
 from tests.docs.denials import extract_opening, find_headings, render_denials_page
-from tests.docs.markdown import GENERATED, escape
+from tests.docs.markdown import GENERATED, escape, fill_sections
 from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
 from tests.jailbreak._attack import Answer, Attack, Profile
@@ -72,24 +72,34 @@ def classify_attack(attack: Attack) -> str:
     return _RESULTS[attack.answer, attack.profile]
 
 
-def _render_attacks_page() -> Iterator[str]:
-    yield "# Tested attacks\n"
-    yield f"{GENERATED}\n"
-    yield "Each attack on this page links to a test that describes it, and runs it against a real API server. The [threat model](threat-model.md#attacks-and-their-results) explains the results, and how to run the tests on your own cluster. Many of the attacks need an agent with `cluster-admin`, so narrower permissions prevent them too."
-    attacks = load_attacks()
-    first, *others = _RESULTS.values()
-    for heading in (first, _BLOCKED_BY_SETTING, *others):
-        yield f"\n## {heading}\n"
-        for file, attack in attacks.items():
-            if classify_attack(attack) == heading:
-                yield _format_attack(file, attack)
+def _render_threat_model() -> str:
+    headings = {_BLOCKED_BY_SETTING, *_RESULTS.values()} - {BLOCKED_BY_DEFAULT}
+    lists = {
+        make_anchor(heading): _format_attacks(heading, "../../tests/jailbreak/")
+        for heading in headings
+    }
+    return fill_sections("docs/security/threat-model.md", lists)
 
 
-def _format_attack(file: str, attack: Attack) -> str:
-    item = f"- {attack.number}: [{escape(attack.title)}](../../tests/jailbreak/{file})"
-    if attack.needs:
-        item += f", with {attack.needs}"
-    return item
+def _render_blocked_attacks() -> str:
+    parts = (
+        "# Attacks that the default settings block",
+        GENERATED,
+        "The [threat model](../../docs/security/threat-model.md) lists the other attacks, and says how to run them all. To add one, copy a file in this folder, and run `make generate`.",
+        _format_attacks(BLOCKED_BY_DEFAULT, ""),
+    )
+    return "\n\n".join(parts) + "\n"
+
+
+def _format_attacks(heading: str, folder: str) -> str:
+    items = []
+    for file, attack in load_attacks().items():
+        if classify_attack(attack) == heading:
+            item = f"- {attack.number}: [{escape(attack.title)}]({folder}{file})"
+            if attack.needs:
+                item += f", with {attack.needs}"
+            items.append(item)
+    return "\n".join(items)
 
 
 def _render_protected_kinds_page() -> Iterator[str]:
@@ -222,7 +232,6 @@ def _format_placeholder(found: re.Match[str]) -> str:
 
 def generate_pages() -> dict[str, str]:
     pages = {
-        "security/tested-attacks": _render_attacks_page(),
         "reference/protected-kinds": _render_protected_kinds_page(),
         "reference/alerts-and-metrics": _render_monitoring_page(),
     }
@@ -232,6 +241,8 @@ def generate_pages() -> dict[str, str]:
         "docs/reference/commands.md": render_command_page(),
         "docs/reference/denials-explained.md": render_denials_page(),
         "docs/security/permissions.md": render_security_page(),
+        "docs/security/threat-model.md": _render_threat_model(),
+        "tests/jailbreak/README.md": _render_blocked_attacks(),
     }
 
 

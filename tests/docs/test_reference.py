@@ -16,10 +16,9 @@ def test_generated_pages_are_up_to_date() -> None:
     ] == [], "run `make generate`"
 
 
-def test_attack_page_lists_every_attack() -> None:
-    listed = {
-        link.rpartition("/")[2] for link in load_page("docs/security/tested-attacks.md").links()
-    }
+def test_every_attack_is_listed() -> None:
+    pages = map(load_page, ("docs/security/threat-model.md", "tests/jailbreak/README.md"))
+    listed = {link.rpartition("/")[2] for page in pages for link in page.links()}
     assert load_attacks().keys() - listed == set()
 
 
