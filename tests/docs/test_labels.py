@@ -8,7 +8,8 @@ from countersign.api.types import ProtectFrom
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_page
 
-_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", load_page("docs/reference/labels.md").text))
+_PAGE = load_page("docs/reference/labels.md")
+_LISTED = set(re.findall(r"(?m)^\| `([^`]+)` \|", _PAGE.text))
 # A key ends in a letter, unlike an API version or a prefix such as `aggregate-`.
 _KEY = re.compile(rf"\b((?:[a-z]+\.)?{re.escape(GROUP)}/[a-z-]*[a-z])(?![\w{{-])")
 
@@ -26,7 +27,9 @@ def find_keys() -> set[str]:
 
 
 def test_labels_docs_list_every_label_and_annotation_and_no_other() -> None:
-    assert {key for key in _LISTED if GROUP in key} == find_keys()
+    prefix, *names = _PAGE.section("Used internally").inline_code()
+    internal = {prefix + name for name in names}
+    assert {key for key in _LISTED if GROUP in key} | internal == find_keys()
 
 
 def test_labels_docs_list_every_value_of_the_protected_label() -> None:

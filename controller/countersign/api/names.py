@@ -55,12 +55,16 @@ ANNOTATION_LOG: Final = f"{GROUP}/log"
 MAX_REQUEST_REASON: Final = 500
 """The most characters in the annotation `ANNOTATION_REASON`."""
 ANNOTATION_REASON: Final = f"{GROUP}/reason"
+# The protected objects that are deleted with the target
 ANNOTATION_DEPENDENTS: Final = f"{GROUP}/dependents"
+# How many replicas the workload had when its deletion was requested
 ANNOTATION_REPLICAS: Final = f"{GROUP}/replicas"
+# The usernames of the agent's sponsors, who may withdraw the request
 ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
 # For reviewers: what else the agent has tried, and got a follow-up denial for
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
+# The digest of the rejection that the webhook has verified
 ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
 """Annotations on a ChangeRequest (docs/reference/decision-rules.md, Who may write what).
 
@@ -109,7 +113,11 @@ Anybody may have deleted that volume's PVC. The PVC's UID follows the prefix.
 """
 
 LABEL_HISTORY: Final = f"{GROUP}/history"
-"""The label on each history entry (features/undo/history/entry.py)."""
+"""The label on each history entry (features/undo/history/entry.py).
+
+Its value is the version of the entry's format, or `always` for `recordDeletions: Always`. On the
+history's ClusterRoleBinding, an annotation with this key says whether the history is on.
+"""
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
 """The label that makes the history record an object before `undo --replace` replaces it.
 

@@ -20,6 +20,7 @@ from countersign.kube.owner import ChartRole
 
 KNOWN_SECRET: Final = "countersign-notified"  # noqa: S105  # The name of a Secret, not a password
 _PROGRESS_KEY: Final = f"{GROUP}/announced"
+"""The Secret's annotation that says which deletions `on_deletion` has been sent."""
 
 
 class KnownAddressStore:

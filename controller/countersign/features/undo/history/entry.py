@@ -43,7 +43,9 @@ So an operator or a plugin that does not know that setting neither selects nor c
 """
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
+"""The namespace of the changed object."""
 LABEL_SECOND: Final = f"{GROUP}/second"
+"""The time of the change, in seconds since 1970."""
 LABEL_RUN: Final = f"{GROUP}/undo-run"
 """The label on history entries that `undo` wrote. Its value is the name of that undo run."""
 LABEL_OWN: Final = f"{GROUP}/undo-own"
