@@ -118,6 +118,6 @@ GRANTABLE: Final = (
     ),
     Grantable(
         policies=("countersign-protected-metadata",),
-        reason="The label `put-aside` only makes the history record a person's deletion.",
+        reason="The label `put-aside` makes the history record a person's deletion. It can also hide that deletion from `undo`'s list, but the object stays restorable.",
     ),
 )
