@@ -13,7 +13,7 @@ import yaml
 
 from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.grantable import GRANTABLE
-from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS, NAMESPACE_OWNER_KINDS
+from countersign.api.data_owners import DATA_OWNERS, NAMESPACE_OWNER_KINDS
 from countersign.api.deletion_triggers import ANY, DELETION_TRIGGERS
 from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import GroupResource
@@ -114,8 +114,7 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield f"| Nodes and classes | {_format_kinds(SHARED_INFRASTRUCTURE_KINDS)} |"
     yield "\n## Owners of data\n"
     yield "Deleting an object of these kinds makes its controller delete data, so it requires approval like the data itself. Countersign also [finds other owners](decision-rules.md#owners-of-data) by their `ownerReferences`.\n"
-    yield "| Kind | What it is |\n|---|---|"
-    yield from _format_data_owners()
+    yield from (f"- `{kind}`" for kind in sorted(DATA_OWNERS, key=lambda kind: kind.group))
     yield "\n## Labels and annotations that delete\n"
     yield "An agent [needs approval](decision-rules.md#deletions-by-other-tools) to set a value that deletes, or to take away one that spares.\n"
     yield "| Tool | Label or annotation | Deletes | Spares |\n|---|---|---|---|"
@@ -143,15 +142,6 @@ def _render_protected_kinds_page() -> Iterator[str]:
         for each in BYPASSES:
             if each.direct is is_direct:
                 yield f"| `{each.name}` | {each.lets} | {_describe_mitigations(each)} | {each.remedy} |"
-
-
-def _format_data_owners() -> Iterator[str]:
-    """Kinds with the same description share a row."""
-    rows: dict[str, list[GroupResource]] = {}
-    for kind in sorted(DATA_OWNERS, key=lambda kind: (kind in GITOPS_KINDS, kind.group)):
-        rows.setdefault(DATA_OWNERS[kind].display_name, []).append(kind)
-    for description, kinds in rows.items():
-        yield f"| {_format_kinds(kinds)} | {description} |"
 
 
 def _format_agent_rules() -> Iterator[str]:
