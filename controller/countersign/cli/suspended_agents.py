@@ -11,6 +11,7 @@ from countersign.api.types import Suspension
 from countersign.api.views import read_agent
 from countersign.cli.commands.doctor_setup import MAX_NAMES_LISTED, Finding, FindingState
 from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.printed_commands import format_command
 from countersign.cli.program_name import get_program_name
 from countersign.cli.remedies import NOT_INSTALLED
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name
@@ -102,7 +103,7 @@ def build_unsuspended_agent_warnings(cluster: KubectlClient, author_name: str) -
             return []
         raise
     return [
-        f"The agent {name} is still active, and may repeat its changes. To stop it: {get_program_name()} suspend {name}"
+        f"The agent {name} is still active, and may repeat its changes. To stop it: {format_command('suspend', name)}"
         for name, each in identities.items()
         if author_name.casefold() in (name, *_list_subject_usernames(each))
         and not is_suspended(each)

@@ -54,6 +54,15 @@ def test_cause_and_remedy_are_said_once_for_all_their_objects(shop, dry_run):
     assert [list(shop.read(document)["data"].values()) for document in newer] == [["old"]] * 3
 
 
+def test_one_quota_is_one_cause(shop):
+    for kind, resource in (("ConfigMap", "configmaps"), ("Secret", "secrets")):
+        shop.delete(shop.create(build(kind, "a")))
+        denial = f'Error from server (Forbidden): {resource} "a" is forbidden: exceeded quota: q'
+        shop.errors["create", f"shop/{resource}"] = denial
+    assert shop.undo() == 1
+    assert "  ConfigMap shop/a, Secret shop/a: exceeded quota: q.\n" in shop.shown
+
+
 def test_what_cannot_be_undone_is_said_before_the_question(shop):
     shop.add_deleted_configmap()
     add_conflict(shop, "one")

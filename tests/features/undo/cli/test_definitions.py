@@ -54,7 +54,7 @@ def test_run_without_consent_is_completed_by_one_with_it(cluster, ledgers):
     entries = cluster.list_entries()
     assert (
         cluster.undo(CRD),
-        "Result: 2 already in their previous state, 3 not" in cluster.shown,
+        "Result: 0 restored" in cluster.shown,
     ) == (1, True)
     assert cluster.list_entries() == entries
     assert (cluster.undo(CRD, privileged=True), are_linked(cluster, ledgers)) == (0, True)

@@ -220,7 +220,7 @@ def test_stuck_deletion_is_explained_once_after_ten_seconds(cluster, ledger):
         RUNBOOK,
     ):
         assert cluster.shown.count(words) == 1
-    assert cluster.shown.strip().endswith(RUNBOOK)
+    assert cluster.shown.splitlines()[-3].endswith(RUNBOOK)
 
 
 def test_stuck_approved_deletion_gets_the_same_answer(cluster, ledger):

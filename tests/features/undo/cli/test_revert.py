@@ -254,7 +254,7 @@ def test_denied_write_is_reported_and_done_by_the_next_run(shop):
     assert shop.undo() == 1
     for words in (
         "Next: Ask a cluster administrator",
-        "Result: 1 not undone.",
+        "Result: 0 restored, 1 not undone.",
         "Cannot undo ConfigMap shop/settings, because you lack the permission",
     ):
         assert words in shop.shown

@@ -15,7 +15,7 @@ from countersign.features.undo.cli.select.arguments import select
 from countersign.features.undo.cli.select.causes import add_causes, explain_unselected_deletions
 from countersign.features.undo.cli.select.deletions import build_scope_of_records
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
+from countersign.features.undo.cli.verify.stuck import STUCK_ADVICE, explain_stuck_deletion
 from countersign.features.undo.cli.waiting import (
     DeletionStuckError,
     wait_for_entries,
@@ -69,7 +69,7 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
             if selection.kind is not SelectionKind.CHANGES:
                 if isinstance(error, DeletionStuckError):
                     stuck = explain_stuck_deletion(context, error.held)
-                    raise CountersignError(f"{stuck.description}\n{stuck.remedy}") from None
+                    raise CountersignError(f"{stuck.description}\n{STUCK_ADVICE}") from None
                 raise
             for entry in entries:
                 if record.target_uid in (entry.uid, entry.namespace_uid):
@@ -98,9 +98,6 @@ def _wait_for_cascades(context: Context, selection: Selection) -> Selection:
     ]
     gone = select_executed_entries(cluster, holders)
     wait_for_volume_records(context, gone)
-    if any(cause.always for cause in selection.causes):
-        warning = "If a GitOps tool has pruned these objects, revert the commit first. Until the tool has fetched the revert, it prunes them again."
-        context.terminal.print_line(style_yellow(warning))
     return selection._replace(
         history=history,
         cascades=cascades,

@@ -6,6 +6,7 @@ Objects are written under our own field manager, which `hand_over_objects` remov
 If an object still has it, the next run knows that this one did not finish (`UndoAction.FINISH`).
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -372,7 +373,8 @@ def is_lost_unless_saved(step: UndoStep) -> bool:
 def explain_error(error: KubectlError) -> StepNote:
     if error.is_rbac_denial:
         return StepCause.FORBIDDEN.of(error.answer.splitlines()[-1])
-    return StepCause.ERROR.of(str(error))
+    # Without the object's name, all that one quota or policy denies have the same sentence.
+    return StepCause.ERROR.of(re.sub(r'^.*?" is forbidden: ', "", str(error)))
 
 
 def needs_recreation(step: UndoStep, error: KubectlError) -> bool:

@@ -67,7 +67,7 @@ class HistoryFilter(NamedTuple):
         """As in kubectl, `-n` does not apply to KIND/NAME of a cluster-scoped object."""
         if self.namespace in ("", place.effective_namespace):
             return True
-        is_named = any("/" in name and is_name_of_object(name, place) for name in self.names)
+        is_named = any(name != place.name and is_name_of_object(name, place) for name in self.names)
         return is_named and not place.effective_namespace
 
     def matches_name(self, name: str, entry: HistoryEntry) -> bool:

@@ -74,9 +74,13 @@ def print_verdict(
         "skipped": verdict.skipped,
         "not undone": len(verdict.select(FindingCause.NOT_UNDONE)),
     }
-    heading = "Result" if plan.has_work else "Nothing was changed"
+    heading = "Nothing was changed:"
+    if verdict.restored or verdict.deleted:
+        heading = "Result:"
+    elif any(step.writes for step in plan.steps):  # They have failed, or are done only in part.
+        heading = "Result: 0 restored,"
     style = style_yellow if verdict.failures else style_green
-    terminal.print_line(style(f"{heading}: {_sum_up(counts, verdict)}."))
+    terminal.print_line(style(f"{heading} {_sum_up(counts, verdict)}."))
 
 
 def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:

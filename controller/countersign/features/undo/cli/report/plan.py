@@ -75,6 +75,9 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         previous = note
     if rows:
         terminal.print_table(("STEP", "OBJECT", "NOTE"), rows)
+    if plan.has_work and any(cause.always for cause in selection.causes):
+        warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
+        terminal.print_line(style_yellow(warning))
 
 
 def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:

@@ -51,7 +51,7 @@ def read_history_of_names(
     reader: HistoryReader, wanted: HistoryFilter, records: Sequence[DeletionRecord] = ()
 ) -> History:
     """Returns a history with every entry that the names match, and the named records' namespaces."""
-    if wanted.namespace and any("/" in name for name in wanted.names):
+    if wanted.namespace and any("/" in name or " " in name for name in wanted.names):
         return reader.read(build_scope([wanted.namespace, CLUSTER_SCOPE]))
     if wanted.namespace:
         return reader.read(build_scope([wanted.namespace]))

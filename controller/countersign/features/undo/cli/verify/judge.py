@@ -90,7 +90,8 @@ def _list_limits(
     selection: Selection, plan: Plan, results: Sequence[StepResult]
 ) -> Iterator[UndoFinding]:
     """Yields notes on what this kind of selection can never restore, such as pods."""
-    if any(change.selected and change.entry.always for change in plan.changes):
+    is_anything_back = any(result.is_done for result in results)
+    if is_anything_back and any(change.selected and change.entry.always for change in plan.changes):
         yield UndoFinding(
             "",
             FindingCause.ONLY_RECORDED,

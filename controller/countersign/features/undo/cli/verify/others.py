@@ -51,6 +51,8 @@ def find_other_deletions(
     3. the cluster-scoped objects that were deleted in the same minutes;
     4. those of the application that another person has deleted.
     """
+    if plan.blockers.held:
+        return  # Their commands would meet the same stuck deletion. The next run offers them.
     if selection.advice:
         yield UndoFinding("", FindingCause.ALSO_MEANT, "", selection.advice)
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))

@@ -6,6 +6,7 @@ from typing import Final
 from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.live import VOLUMES, list_all_pages
 from countersign.features.undo.cli.read.terminating import HeldObject, name_held_objects
@@ -15,7 +16,7 @@ from countersign.kube.document import get_string
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 20
-_REMEDY: Final = f"If the operator of the terminating objects is still at work, run the same command again later. If it is gone, do not start it, because it would delete their data. Follow {MANUAL}operations/stuck-deletion.md"
+STUCK_ADVICE: Final = f"If the operator of the terminating objects still runs, wait for it. If it is gone, do not start it, because it would delete their data. Instead, follow {MANUAL}operations/stuck-deletion.md"
 
 
 def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> UndoFinding:
@@ -39,7 +40,10 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
     for title, names in rows.items():
         if names:
             lines.append(f"  {title}: {format_truncated_list(sorted(names), _MAX_LISTED)}")
-    return UndoFinding("", FindingCause.STUCK, "\n".join(lines), _REMEDY, is_failure=True)
+    remedy = f"{STUCK_ADVICE}\nThen run:"
+    return UndoFinding(
+        "", FindingCause.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
+    )
 
 
 def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> dict[str, list[str]]:
