@@ -193,3 +193,9 @@ def test_undone_deletion_does_not_come_back_with_the_next_one(cluster):
     cluster.time += HOUR
     delete_namespace(cluster)
     assert list_rows(cluster) == ["shop"]
+
+
+def test_commands_have_the_users_context(cluster, monkeypatch):
+    monkeypatch.setattr("sys.argv", ["countersign", "undo", "--context=prod"])
+    delete_secrets(cluster, 31)
+    assert list_deletions(cluster).count("--context prod") == 31

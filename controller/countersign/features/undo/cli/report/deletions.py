@@ -1,11 +1,12 @@
 """Prints the list of deletions that can be undone, and describes single ones."""
 
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.api.quantity import parse_quantity_bytes
-from countersign.cli.program_name import get_program_name
+from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume
@@ -40,10 +41,9 @@ class DeletionRow(NamedTuple):
 def print_deletion_list(
     terminal: Terminal, rows: Sequence[DeletionRow], now: datetime, *, has_more: bool
 ) -> None:
-    program = get_program_name()
     if not rows:
         terminal.print_line(
-            f"There is no deletion to restore. To list the changes that agents made without approval, run: {program} changes"
+            f"There is no deletion to restore. To list the changes that agents made without approval, run: {format_command('changes')}"
         )
         return
     cells = [
@@ -52,14 +52,14 @@ def print_deletion_list(
             _describe_users(row),
             _describe_loss(row),
             format_short_duration(row.until - now),
-            f"{program} undo {row.arguments}",
+            format_command("undo", *shlex.split(row.arguments)),
         )
         for row in rows
     ]
     terminal.print_table(("DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"), cells)
     if has_more:
         terminal.print_line(
-            f"Older deletions are left out. To list them too, run: {program} undo --list-all"
+            f"Older deletions are left out. To list them too, run: {format_command('undo', '--list-all')}"
         )
 
 
