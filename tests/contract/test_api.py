@@ -150,6 +150,14 @@ async def test_404_that_is_not_from_the_api_server_does_not_mean_the_object_is_a
     assert error.value.status == 404
 
 
+async def test_unserved_path_of_kubernetes_1_38_does_not_mean_the_object_is_absent(api, server):
+    body = b'{"kind":"Status","code":404,"reason":"NotFound","message":"404 page not found"}'
+    server.queue_response("/payments", 404, body)
+    with pytest.raises(ApiError) as error:
+        await api.get(f"{NAMESPACES}/payments")
+    assert (type(error.value), error.value.status) == (ApiError, 404)
+
+
 @pytest.mark.parametrize("body", [b"<html>", b"", b"\xff", b'{"a": NaN}'])
 async def test_non_json_response_raises_api_error(api, server, body):
     server.queue_response("/payments", 200, body)

@@ -71,7 +71,11 @@ class UndoClusterContractTests:
         ledgers = "/apis/unserved.example.com/v1/namespaces/default/ledgers"
         for path in (ledgers, f"{ledgers}/books"):
             status = fail(kubectl.send_raw_request, "get", path)
-            assert status[:3] == (*NOT_FOUND, "the server could not find the requested resource")
+            assert status[:2] == NOT_FOUND
+            assert status.message in (
+                "the server could not find the requested resource",
+                "404 page not found",  # Kubernetes 1.38
+            )
 
     def test_absent_namespace_is_empty_and_takes_no_object(self, kubectl):
         services = Services(kubectl, "never-created")

@@ -372,13 +372,14 @@ def _build_http_error(status: int, body: bytes) -> ApiError:
     """The ApiError for an HTTP status and its body.
 
     Only the API server's own Status body gives a specific error, since a 404 from a proxy does not
-    mean that the object is absent.
+    mean that the object is absent. Nor does the 404 for a path that is not served, which has a
+    Status from Kubernetes 1.38 on.
     """
     try:
         answer = _parse_response(body)
     except ApiError:
         answer = {}
-    if answer.get("code") == status:
+    if answer.get("code") == status and answer.get("message") != "404 page not found":
         return _build_status_error(answer)
     return ApiError(
         status, f"HTTP status {status}, and not in the API server's words: {body[:100]!r}."

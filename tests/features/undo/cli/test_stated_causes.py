@@ -77,6 +77,7 @@ def read_states(shop, capsys):
             "the history has it in the version v1, but the API server serves v2",
             "Unknown",
         ),
+        ("Error from server (NotFound): 404 page not found", "the API server serves v2", "Unknown"),
     ],
 )
 def test_object_that_cannot_be_read_is_not_called_deleted(shop, capsys, answer, said, state):

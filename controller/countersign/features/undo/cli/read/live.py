@@ -34,7 +34,8 @@ _MAX_NAMED_GETS: Final = 10
 _LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
 _MAX_LARGE_GETS: Final = 25
 # The API server's 404 for a path that it does not serve. For a missing object, it names the object.
-_NOT_SERVED: Final = "the server could not find the requested resource"
+# The second text is that of Kubernetes 1.38.
+_NOT_SERVED: Final = ("the server could not find the requested resource", "404 page not found")
 
 VOLUMES: Final = ObjectLocation("", "v1", "persistentvolumes", "", "")
 
