@@ -17,7 +17,7 @@ jobs:
   local:
     name: lint, types, unit, fuzz, end to end and jailbreak on the local control plane
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false, fetch-depth: 0} # the upgrade starts from a released commit
