@@ -18,8 +18,8 @@ copyright = "the authors of Countersign, Apache-2.0"  # noqa: A001  # Sphinx' na
 
 # The repository is the source, so that relative links lead where they do on GitHub. A link to a
 # file that is no page gets a copy of the file.
-include_patterns = ["*.md", "docs/**.md", "deploy/skills/**.md"]
-exclude_patterns = [".*", "build", "charts", "controller", "tests"]
+include_patterns = ["*.md", "docs/**.md", "deploy/skills/**.md", "tests/README.md"]
+exclude_patterns = [".*", "build", "charts", "controller"]
 root_doc = "docs/README"
 
 extensions = ["myst_parser", "sphinx_copybutton"]
