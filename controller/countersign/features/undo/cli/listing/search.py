@@ -37,13 +37,15 @@ def find_accidents(
 ) -> FoundAccidents:
     """Raises KubectlError."""
     recorded = Cascades(reader.list_always_recorded())
-    history = reader.read(_choose_first_scope(recorded, records))
+    base = _choose_base_scope(recorded, records)
+    # Each read makes the API server scan the whole history, so the first batch includes `base`.
+    history = reader.read(build_scope(()) if recorded.deletions else base)
     unread = group_into_accidents(find_open_cascades(history, recorded, records))
     batch_size = limit
     while True:
         batch = [root for roots in choose_accidents(unread, batch_size) for root in roots]
-        if batch:
-            history = reader.widen(history, _locate(recorded, batch))
+        if recorded.deletions:
+            history = reader.widen(history, join_scopes(base, _locate(recorded, batch)))
         unread = [roots for roots in unread if not history.scope.covers(_locate(recorded, roots))]
         cascades = read_cascades(reader, history, history.scope)
         accidents = group_into_accidents(list_open_roots(reader, history, cascades, records))
@@ -57,7 +59,7 @@ def _locate(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:
     return build_scope(entry.place.effective_namespace for entry in cascades.expand(roots))
 
 
-def _choose_first_scope(recorded: Cascades, records: Sequence[DeletionRecord]) -> HistoryScope:
+def _choose_base_scope(recorded: Cascades, records: Sequence[DeletionRecord]) -> HistoryScope:
     """Without `Always`, only the records' deletions matter, and their namesakes just before."""
     scope = build_scope_of_records(records)
     if recorded.deletions:
