@@ -73,7 +73,7 @@ def capacity_main() -> int:
 def memory_main() -> int:
     with _start_cluster() as (cluster, day):
         total = max(_MAX_ENTRIES) * _ALL_POOLS // 20
-        _write_into_etcd(cluster, itertools.islice(_generate_small_entries(day), total - len(day)))
+        write_into_etcd(cluster, itertools.islice(_generate_small_entries(day), total - len(day)))
         print(f"\nmaxEntries {max(_MAX_ENTRIES)} allows {total} entries.")
         _start_evicting_operator(cluster, total)
         time.sleep(60)  # The peak rises over the first prunes.
@@ -176,7 +176,7 @@ def _generate_small_entries(day: Sequence[Copy]) -> Iterator[large.Creation]:
         yield from _build_objects(_vary(entry, number), body)
 
 
-def _write_into_etcd(cluster: Cluster, config_maps: Iterator[large.Creation]) -> None:
+def write_into_etcd(cluster: Cluster, config_maps: Iterator[large.Creation]) -> None:
     """The API server would take many times as long. It also reads objects that are stored as JSON."""
     [real] = cluster.api.list(_CONFIG_MAPS, labelSelector=LABEL_HISTORY, limit=1)
     del real["metadata"]["resourceVersion"]

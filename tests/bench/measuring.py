@@ -13,9 +13,17 @@ from pathlib import Path
 import httpx
 
 from tests.controlplane.paths import ROOT
+from tests.demo.person import ShellUser
 from tests.support.pems import FakeCertificateAuthority, generate_ec_key
 
 START_WITHIN = 60.0  # The server first loads tens of thousands of objects.
+# A child's peak memory begins at its parent's, so a small process starts the command.
+_LAUNCHER = """
+import os, sys
+_, status, usage = os.wait4(os.posix_spawnp(sys.argv[1], sys.argv[1:], os.environ), 0)
+print(usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024)
+sys.exit(status != 0)
+"""
 
 
 class BenchError(Exception):
@@ -58,6 +66,32 @@ def _wait_for_port(file: Path, process: subprocess.Popen[bytes]) -> str:
             return file.read_text()
         time.sleep(0.02)
     raise BenchError(f"{file.stem} did not start within {START_WITHIN:.0f} s: see above")
+
+
+@dataclass(frozen=True, slots=True)
+class MeasuredCommand:
+    output: str
+    seconds: float
+    cpu_seconds: float
+    """This includes the processes that it has started."""
+    megabytes: float
+    """The peak memory of the largest of them."""
+
+
+def measure_command(person: ShellUser, *command: str) -> MeasuredCommand:
+    began = time.monotonic()
+    done = subprocess.run(
+        [sys.executable, "-S", "-c", _LAUNCHER, *command],
+        cwd=person.folder,
+        env=person.environment,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if done.returncode:
+        raise BenchError(f"{' '.join(command)} has failed:\n{(done.stdout + done.stderr)[-2000:]}")
+    cpu, megabytes = map(float, done.stdout.splitlines()[-1].split())
+    return MeasuredCommand(done.stdout, time.monotonic() - began, cpu, megabytes)
 
 
 def cpu_seconds(process: int) -> float:

@@ -6,8 +6,6 @@ writes straight to the API server, as many at once.
 
 import http.client
 import json
-import os
-import subprocess
 import sys
 import threading
 import time
@@ -18,7 +16,7 @@ from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
 
 from tests.bench.bystanders import start_control_plane
-from tests.bench.measuring import BenchError, misses_ratio, report_figure
+from tests.bench.measuring import BenchError, measure_command, misses_ratio, report_figure
 from tests.controlplane import kubeconfig
 from tests.controlplane.api import OURS, build_tls_context, path
 from tests.controlplane.cluster import Cluster
@@ -66,35 +64,19 @@ def _measure(cluster, alice, count):
         for number in range(count // len(_KINDS))
     ]
     (alice.folder / "objects.json").write_text(json.dumps(manifest("List", "all", items=objects)))
-    created, _ = _run(alice, "kubectl", "create", "-n", name, "-f", "objects.json")
+    created = measure_command(alice, "kubectl", "create", "-n", name, "-f", "objects.json").seconds
     cluster.delete_namespace("alice", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=900)
-    restored, megabytes = _run(alice, "kubectl", "countersign", "undo", name, "--yes")
+    undo = measure_command(alice, "kubectl", "countersign", "undo", name, "--yes")
     found = [each for plural in _KINDS for each in cluster.api.list(path(plural, namespace=name))]
     if sum(each["data"] == _DATA for each in found) != count:
         raise BenchError("undo did not restore all objects")
     floor = _send_same_writes(cluster, objects, _list_journal(cluster, name))
     print(
-        f"  {count} objects: undo {restored:.1f} s, kubectl create {created:.1f} s, floor {floor:.1f} s"
+        f"  {count} objects: undo {undo.seconds:.1f} s, kubectl create {created:.1f} s, floor {floor:.1f} s"
     )
-    report_figure("the plugin's peak memory", megabytes, 300, "MiB")
-    return created, restored
-
-
-def _run(person, *command):
-    """Returns the seconds, and the peak memory in MiB of the largest process."""
-    began = time.monotonic()
-    output = person.folder / "output"
-    with (
-        output.open("w") as out,
-        subprocess.Popen(
-            command, cwd=person.folder, env=person.environment, stdout=out, stderr=out
-        ) as process,
-    ):
-        _, status, usage = os.wait4(process.pid, 0)
-    if status:
-        raise BenchError(f"{' '.join(command)} has failed:\n{output.read_text()[-2000:]}")
-    return time.monotonic() - began, usage.ru_maxrss / 1024
+    report_figure("the plugin's peak memory", undo.megabytes, 300, "MiB")
+    return created, undo.seconds
 
 
 def _list_journal(cluster, namespace):
