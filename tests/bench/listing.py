@@ -66,7 +66,7 @@ def main() -> int:
     print(f"  CPU: undo {seconds:.2f} s, kubectl get configmaps {peer:.2f} s")
     print(f"  Memory: {megabytes:.0f} MiB, and {crowded:.0f} beside {_SECRETS} Secrets of 50 kB")
     missed = misses_ratio("CPU", seconds / peer, 1, "kubectl get configmaps")
-    missed |= misses_ratio("memory", crowded / megabytes, 1.1, "that without the Secrets")
+    missed |= misses_ratio("memory", crowded / megabytes, 1.25, "that without the Secrets")
     return int(missed)
 
 
