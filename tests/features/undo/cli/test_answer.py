@@ -39,7 +39,9 @@ def parse_last_line(shop):
 
 def run_last_line(shop):
     typed = parse_last_line(shop)
-    return shop.undo(by=typed.by, since=typed.since, replace=typed.replace, without=typed.without)
+    return shop.undo(
+        *typed.name, by=typed.by, since=typed.since, replace=typed.replace, without=typed.without
+    )
 
 
 @pytest.mark.parametrize("dry_run", [False, True])
@@ -76,23 +78,33 @@ def test_commands_keep_the_context_and_answer_no_question(shop, monkeypatch):
     add_conflict(shop, "one")
     shop.undo(privileged=True, finish_deletions=True, accept_loss=True)
     assert "--created --context 'my prod' --as dan\n" in shop.shown
-    assert shop.shown.endswith("undo --by kiro --replace --context 'my prod' --as dan\n")
+    assert shop.shown.endswith(" --replace --context 'my prod' --as dan\n")
+    typed = parse_last_line(shop)
+    assert not any([typed.yes, typed.privileged, typed.finish_deletions, typed.accept_loss])
 
 
 def test_command_selects_nothing_from_before_the_given_time(shop):
     shop.add_deleted_configmap()
     since = shop.time + timedelta(milliseconds=1)
-    add_conflict(shop, "one")
+    shop.delete(shop.create(build("Deployment", "web")))
     shop.undo(since=since)
     assert parse_last_line(shop).since == since
 
 
-def test_command_does_not_replace_what_could_not_be_compared(shop):
+def test_command_does_not_replace_a_conflict_that_arises_later(shop):
+    add_conflict(shop, "one")
+    shop.undo()
+    later = add_conflict(shop, "two")
+    assert (run_last_line(shop), shop.read(later)) == (0, later)
+
+
+@pytest.mark.parametrize("names", [(), ("shop/one", "shop/db")])
+def test_command_does_not_replace_what_could_not_be_compared(shop, names):
     add_conflict(shop, "one")
     shop.delete(shop.create(build("Ledger", "db", spec={"a": "old"})))
     newer = shop.create(build("Ledger", "db", spec={"a": "newer"}))
     shop.errors["get", "/ledgers"] = "Error from server (InternalError): failed"
-    assert shop.undo() == 1
+    assert shop.undo(*names) == 1
     shop.errors.clear()
     assert (run_last_line(shop), shop.read(newer)) == (0, newer)
 
@@ -116,7 +128,7 @@ def test_printed_name_means_only_its_object_with_or_without_quotes(place):
     for typed in (name, place.key):
         assert [other for other in PRINTED if is_name_of_object(typed, other)] == [place]
         assert _parse_arguments(_build_parser(), ["--except", *typed.split()]).without == [typed]
-    assert join_printed_names(["payments", *name.split(), "a/b"]) == ["payments", name, "a/b"]
+    assert join_printed_names([*name.split(), "tls.crt", "a/b"]) == [name, "tls.crt", "a/b"]
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Cluster\nrestore", ""])

@@ -326,13 +326,12 @@ def test_owner_reference_cannot_choose_the_path_of_a_request(shop, monkeypatch, 
 
 def test_advised_replacement_spares_the_records_of_a_reinstalled_release(shop):
     records = [build_helm_revision(1, "superseded"), build_helm_revision(2, "deployed")]
-    for document in (*records, FIRST):
-        shop.delete(shop.create(document))
+    names = [shop.delete(shop.create(document)) for document in (*records, FIRST, EXTRA)]
     for document in (build_helm_revision(1, "deployed"), FIRST | {"data": {"tag": "new"}}, SECOND):
         shop.create(document)
-    assert shop.undo() == 1
+    assert shop.undo(*names) == 1
     command = shop.shown.splitlines()[-1]
     assert "--replace" in command
     assert shop.undo(replace=True, without=re.findall("--except '(.*?)'", command)) == 0
-    assert read_release(shop) == REVERTED
+    assert (read_release(shop), shop.read(EXTRA)) == (REVERTED, {})
     assert (shop.undo(), "--replace" in shop.shown) == (1, False)

@@ -186,13 +186,24 @@ def test_row_says_that_something_is_still_terminating(cluster, case):
     assert (len(list_rows(cluster)), "terminating" in cluster.shown) == (1, False)
 
 
-def test_undone_deletion_does_not_come_back_with_the_next_one(cluster):
+@pytest.mark.parametrize("is_back", [True, False])
+def test_undone_deletion_stays_listed_only_for_what_never_came_back(cluster, is_back):
     create(cluster, "unwanted")
     delete_namespace(cluster)
     assert cluster.undo("shop", without=["secret/unwanted"]) == 0
+    if is_back:
+        create(cluster, "unwanted")
     cluster.time += HOUR
     delete_namespace(cluster)
-    assert list_rows(cluster) == ["shop"]
+    assert len(list_rows(cluster)) == (1 if is_back else 2)
+
+
+def test_name_that_cannot_be_printed_does_not_spoil_its_row(cluster):
+    roles = [cluster.create(build("ClusterRole", name, "")) for name in ("a\nb", "c")]
+    for role in roles:
+        cluster.delete_cluster_object(role)
+    assert cluster.undo(*shlex.split(list_rows(cluster)[0]), privileged=True) == 0
+    assert all(map(cluster.read, roles))
 
 
 def test_commands_have_the_users_context(cluster, monkeypatch):

@@ -443,7 +443,7 @@ def test_approved_deletion_is_not_restored_into_a_namespace_that_cannot_be_creat
     shop.approve_deletion(namespace)
     shop.delete(namespace)
     shop.errors["create", "/namespaces"] = FORBIDDEN
-    with pytest.raises(CountersignError, match="Namespace shop could not be created, because"):
+    with pytest.raises(CountersignError, match="The namespace could not be created"):
         shop.undo("shop")
 
 

@@ -31,6 +31,16 @@ def test_each_name_selects_its_latest_deletion_whoever_made_it(cluster, prefix, 
     assert cluster.read(latest)["data"] == latest["data"]
 
 
+def test_persons_deletion_of_a_namesake_does_not_hide_an_agents(cluster):
+    for name in "ab":
+        cluster.delete(create(cluster, name))
+    cluster.time += HOUR
+    namesake = create(cluster, "a", "ConfigMap")
+    delete(cluster, namesake, "erin")
+    assert cluster.undo("shop/a", "shop/b") == 0
+    assert (list_names(cluster), cluster.read(namesake)) == (["a", "b"], {})
+
+
 def test_namespace_and_definition_return_with_their_contents(cluster):
     cluster.create(build_definition())
     lost = [create(cluster, "key"), *cluster.add_ledger("bank")]

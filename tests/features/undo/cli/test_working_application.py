@@ -106,8 +106,9 @@ def test_namespace_that_is_deleted_again_is_named(shop, pruned):
     retain(shop)
     del shop.objects["namespaces", "", "shop"]
     pruned.add("Namespace")
-    with pytest.raises(CountersignError, match="because something deleted it again"):
+    with pytest.raises(CountersignError, match="Fix the error above"):
         shop.undo("shop/db-1")
+    assert "Namespace shop, because something deleted it again" in shop.shown
 
 
 def test_object_that_is_deleted_again_is_not_called_restored(shop, pruned):

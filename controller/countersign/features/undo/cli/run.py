@@ -9,7 +9,7 @@
 7. with --wait, add to the verdict whether the workloads get ready.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
 
@@ -61,6 +61,7 @@ from countersign.features.undo.cli.verify.unrecorded import find_unrecorded_name
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
 from countersign.features.undo.cli.waiting import wait_for_blockers
 from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.errors import CountersignError
 
 
 def undo_changes(
@@ -108,7 +109,7 @@ def undo_changes(
         gaps.append(explain_stuck_deletion(context, plan.blockers.held))
     finish = _forecast_undo if options.dry_run else _carry_out_undo
     verdict = finish(context, selection, plan, gaps)
-    print_next_steps(terminal, verdict, partial(format_rerun, wanted, options, plan, verdict))
+    print_next_steps(terminal, verdict, partial(format_rerun, context, wanted, plan, verdict))
     return verdict.exit_status
 
 
@@ -189,12 +190,12 @@ def _apply_and_verify(
     """However it ends, it prints the command that reverses what it has done."""
     terminal = context.terminal
     journal = UndoJournal(context.cluster, context.reader.store, plan)
-    failed: Mapping[ObjectLocation, UndoStep] = {}
+    failed: dict[ObjectLocation, UndoStep] = {}
     known = list(gaps)
     try:
         if plan.has_work:
             terminal.set_progress("Applying the plan ...")
-            failed = apply_plan(context, plan, journal)
+            apply_plan(context, plan, journal, failed)
         terminal.set_progress("Reading the objects back ...")
         results = verify_steps(context.cluster, plan.steps, failed)
         if not journal.mark_undone([result.remaining for result in results]):
@@ -203,8 +204,14 @@ def _apply_and_verify(
             known.append(UndoFinding("", FindingCause.NOT_MARKED, description, remedy))
         terminal.set_progress("Checking what the restored objects need ...")
         return results, judge(context, selection, plan, results, known)
-    except (KeyboardInterrupt, SystemExit):
-        _warn(terminal, "This undo is not complete. To continue it, run the same command again.")
+    except (KeyboardInterrupt, SystemExit, CountersignError) as error:
+        said = {step.place for step in plan.steps if step.action is UndoAction.CANNOT}
+        unsaid = [step for place, step in failed.items() if place not in said]
+        print_findings(terminal, list(explain_obstacles(unsaid, plan.names)))
+        if not isinstance(error, CountersignError):
+            _warn(
+                terminal, "This undo is not complete. To continue it, run the same command again."
+            )
         raise
     finally:
         terminal.set_progress("")

@@ -29,7 +29,7 @@ from countersign.features.undo.cli.apply.webhooks import (
 from countersign.features.undo.cli.apply.writer import Writer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
-from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
@@ -51,9 +51,9 @@ _STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctr
 
 
 def apply_plan(
-    context: Context, plan: Plan, journal: UndoJournal
-) -> Mapping[ObjectLocation, UndoStep]:
-    """Returns the steps that failed."""
+    context: Context, plan: Plan, journal: UndoJournal, failed: dict[ObjectLocation, UndoStep]
+) -> None:
+    """Adds the steps that fail to `failed`, also if it is interrupted."""
     writer = Writer(context, journal, plan.steps)
 
     def stop() -> None:
@@ -74,7 +74,7 @@ def apply_plan(
             raise
         finally:
             writer.report_unfinished_replacements()
-    return writer.failed
+            failed.update(writer.failed)
 
 
 def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Writer) -> None:
@@ -194,13 +194,9 @@ def _require_namespaces(
     If one of the plan's deletion records lacks a namespace, the whole undo stops instead.
     """
     for record in plan.records:
-        if absent := [name for name in record.namespaces if name not in namespaces]:
-            failed = writer.failed.get(ObjectLocation("", "v1", "namespaces", "", absent[0]))
-            why = (
-                describe_notes(failed.obstacles, plan.names) if failed else "it is not in the plan"
-            )
+        if any(name not in namespaces for name in record.namespaces):
             raise CountersignError(
-                f"Namespace {absent[0]} could not be created, because {why}. Nothing in it was restored. Fix that, then run the same command again."
+                "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
             )
     for step in steps:
         lacks_namespace = step.place.namespace and step.place.namespace not in namespaces

@@ -71,9 +71,9 @@ def find_open_cascades(
     latest = {entry.place: entry for entry in cascades.deletions.values()}
     open_entries = {}
     for root in cascades.roots:
-        if root.name in history.undone and root != latest[root.place]:
-            continue  # It was restored, and what is absent now belongs to the later deletion.
         entries = [entry for entry in cascades.expand([root]) if is_open(history, entry)]
+        if root.name in history.undone:  # What was deleted again belongs to that later deletion.
+            entries = [entry for entry in entries if entry == latest[entry.place]]
         if is_housekeeping(root) or not any(entry.always for entry in entries):
             continue
         if not any(record.includes(root) for record in records):

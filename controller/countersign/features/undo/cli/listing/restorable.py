@@ -255,13 +255,13 @@ def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
         words = []
         for name, own in sorted(groups.items()):
             is_named = _means_deletions(facts, decide_one_of_several_names(facts, name), own)
-            words.append(name if is_named else own[0].name)
+            words.append(name if is_named and name.isprintable() else own[0].name)
         return shlex.join(words)
     last = roots[0]
     is_named = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
     name = shlex.quote(_name_object(last.place))
     if len(roots) == 1 or not last.place.namespace:
-        return name if is_named else last.name
+        return name if is_named and name.isprintable() else last.name
     if all(root.username == last.username for root in roots):
         since = render_time(roots[-1].at)
         return shlex.join(["-n", last.place.namespace, "--by", last.username, "--since", since])

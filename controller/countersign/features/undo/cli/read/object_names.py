@@ -71,7 +71,7 @@ def join_printed_names(arguments: Iterable[str]) -> list[str]:
     names: list[str] = []
     for word in arguments:
         previous = names[-1] if names else ""
-        is_resource = "." in previous and "/" in word
+        is_resource = previous.count(".") > 1 and "/" in word  # A custom group has a dot.
         if (previous[:1].isupper() or is_resource) and is_one_name(previous, word):
             names[-1] += f" {word}"
         else:

@@ -122,11 +122,18 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
 
 
 def decide_one_of_several_names(facts: NameFacts, name: str) -> Meaning:
-    """Rule 2 applies to a deletion that only `Always` has recorded, and rule 7 to all else."""
+    """Rule 2 applies to a deletion that only `Always` has recorded, and rule 7 to all else.
+
+    Rule 7 also applies if an agent has changed an object of another kind with this name.
+    """
     deletion = _find_latest_deletion(facts, name)
-    if deletion and deletion.causes[0].always and not _is_outdated(facts, name, deletion):
-        return _require_one_namespace(name, deletion)
-    return LatestChange(name)
+    if not (deletion and deletion.causes[0].always) or _is_outdated(facts, name, deletion):
+        return LatestChange(name)
+    if any(
+        entry.agents and entry.place != deletion.causes[0].place for entry in facts.entries[name]
+    ):
+        return LatestChange(name)
+    return _require_one_namespace(name, deletion)
 
 
 def _list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:

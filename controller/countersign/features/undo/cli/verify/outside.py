@@ -121,8 +121,8 @@ def find_absent_services(
         remedy = "The history has no copy, so create it from your own manifests."
         if own := [entry for entry in deletions if entry.place == service]:
             latest = max(own, key=lambda entry: entry.at)
-            is_namespace_gone = any(entry.uid == latest.namespace_uid for entry in deletions)
-            name = service.namespace if is_namespace_gone else latest.name
+            of_namespace = (entry for entry in deletions if entry.uid == latest.namespace_uid)
+            name = max(of_namespace, key=lambda entry: entry.at, default=latest).name
             remedy = f"To restore it, run: {format_command('undo', name)}"
         yield UndoFinding(
             service.display_name, FindingCause.NO_SERVICE, "", remedy, is_failure=True

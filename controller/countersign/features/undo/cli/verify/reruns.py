@@ -7,25 +7,34 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from countersign.cli.printed_commands import format_command
-from countersign.features.undo.cli.context import UndoOptions
-from countersign.features.undo.cli.plan.notes import Rerun
+from countersign.features.undo.cli.context import Context, UndoOptions
+from countersign.features.undo.cli.plan.notes import Rerun, StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoVerdict
+from countersign.features.undo.history.entry import DELETE
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time, render_time_microseconds
 
 
 def format_rerun(
-    wanted: HistoryFilter, options: UndoOptions, plan: Plan, verdict: UndoVerdict, rerun: Rerun
+    context: Context, wanted: HistoryFilter, plan: Plan, verdict: UndoVerdict, rerun: Rerun
 ) -> str:
-    words = _list_selection(wanted, plan)
+    options = context.options
+    words = _list_selection(wanted, options, plan)
     excepted = list(options.without)
+    if rerun is Rerun.REPLACE and not options.replace:
+        spared = _list_spared(plan, verdict)
+        conflicts = _name_conflicts(context.records, plan, verdict, spared)
+        if conflicts and not (wanted.names or excepted):
+            words = conflicts  # A filter would also select the conflicts that arise from now on.
+        else:
+            excepted += [plan.names.describe(step.place) for step in spared]
     is_unfinished = options.dry_run or bool(verdict.select(FindingCause.NOT_UNDONE))
     flags = {
-        "--all-deletions": options.all_deletions,
         "--created": options.created,
         "--into-existing": options.into_existing or rerun is Rerun.INTO_EXISTING,
         "--replace": (options.replace and is_unfinished) or rerun is Rerun.REPLACE,
@@ -34,17 +43,17 @@ def format_rerun(
     words += [flag for flag, is_set in flags.items() if is_set]
     if options.wait is not None:
         words.append(f"--wait={render_duration(options.wait)}")
-    if rerun is Rerun.REPLACE and not options.replace:
-        excepted += [plan.names.describe(step.place) for step in _list_spared(plan, verdict)]
     for name in excepted:
         words += ["--except", name]
     return format_command("undo", *words)
 
 
-def _list_selection(wanted: HistoryFilter, plan: Plan) -> list[str]:
+def _list_selection(wanted: HistoryFilter, options: UndoOptions, plan: Plan) -> list[str]:
     words = list(wanted.names)
     if wanted.namespace:
         words += ["-n", wanted.namespace]
+    if options.all_deletions:
+        words.append("--all-deletions")
     if wanted.by:
         words += ["--by", wanted.by]
     if wanted.since:
@@ -60,20 +69,40 @@ def _format_since(since: datetime, plan: Plan) -> str:
     return render_time(second)
 
 
+def _name_conflicts(
+    records: Sequence[DeletionRecord], plan: Plan, verdict: UndoVerdict, spared: Sequence[UndoStep]
+) -> list[str]:
+    """Returns the names of the conflicts' deletions, or none if these do not stand alone.
+
+    A PVC is replaced together with its workloads. An approved deletion, an update by Helm and an
+    owner would each select more.
+    """
+    places = {finding.place for finding in verdict.failures if finding.rerun is Rerun.REPLACE}
+    steps = [step for step in plan.steps if step.place in places]
+    entries = [change.entry for step in steps for change in step.changes]
+    if any(step.is_claim for step in steps) or any(entry.operation != DELETE for entry in entries):
+        return []
+    if any(record.includes(entry) for record in records for entry in entries):
+        return []
+    if any(change.entry.owners for step in spared for change in step.changes):
+        return []
+    return [entry.name for entry in entries]
+
+
 def _list_spared(plan: Plan, verdict: UndoVerdict) -> Sequence[UndoStep]:
     """Returns the steps that `--replace` would change, although they were not named as conflicts.
 
-    The revisions of a Helm release are spared together. And the flag implies `--into-existing`.
+    The flag would also put an old Helm release beside its new installation, and it implies
+    `--into-existing`.
     """
     advised = {finding.place: finding.rerun for finding in verdict.failures}
-    spared = set()
+    spared = []
     for step in plan.steps:
         rerun = advised.get(step.place)
-        if rerun is Rerun.INTO_EXISTING or (rerun is not Rerun.REPLACE and _needs_flag(step)):
-            spared.add(step.place)
-    releases = {step.release for step in plan.steps if step.revision and _needs_flag(step)}
-    spared.update(step.place for step in plan.steps if step.revision and step.release in releases)
-    return [step for step in plan.steps if step.place in spared]
+        is_declined = rerun is Rerun.INTO_EXISTING or StepCause.REINSTALLED in step.causes
+        if is_declined or (rerun is not Rerun.REPLACE and _needs_flag(step)):
+            spared.append(step)
+    return spared
 
 
 def _needs_flag(step: UndoStep) -> bool:
