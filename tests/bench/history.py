@@ -24,8 +24,8 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import running_cluster
 from tests.controlplane.objects import build_crd, deployment, manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e import shop
+from tests.support.person import ShellUser
 
 AGENTS = 40
 DEFAULT_LIMITS = HistoryLimits(128 * 2**20, 20_000)

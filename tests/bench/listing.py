@@ -30,7 +30,7 @@ from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import deployment, manifest
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 _ENTRIES = 10_000
 _NAMESPACES = 200

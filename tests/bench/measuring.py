@@ -13,8 +13,8 @@ from pathlib import Path
 import httpx
 
 from tests.controlplane.paths import ROOT
-from tests.demo.person import ShellUser
 from tests.support.pems import FakeCertificateAuthority, generate_ec_key
+from tests.support.person import ShellUser
 
 START_WITHIN = 60.0  # The server first loads tens of thousands of objects.
 # A child's peak memory begins at its parent's, so a small process starts the command.

@@ -23,8 +23,8 @@ from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, manifest
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
 from tests.e2e._recording import wait_until_recording
+from tests.support.person import ShellUser
 
 _COUNTS = (200, 2000)
 _KINDS = {"configmaps": "ConfigMap", "secrets": "Secret"}

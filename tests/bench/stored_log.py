@@ -25,7 +25,7 @@ from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 MIB = int(os.environ.get("BENCH_LOG_MIB", "2"))
 DENIALS = 3000

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TextIO
 
-from tests.demo.person import ShellUser
 from tests.support.conversation import TerminalResult
+from tests.support.person import ShellUser
 
 WIDTH = 100
 PACE = 1.2

@@ -13,10 +13,10 @@ from countersign.kube.clock import SystemClock
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.people import AGENT_ROLE, AGENT_SECRETS_ROLE, APPROVE
-from tests.demo.person import ShellUser
 from tests.demo.reading import parse_change_request_name
 from tests.demo.stage import DemoScreen, UnexpectedResultError, expect
 from tests.support.conversation import TerminalResult
+from tests.support.person import ShellUser
 
 NAMESPACE = "payments"
 MANIFEST = Path(__file__).with_name("payments.yaml")

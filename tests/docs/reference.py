@@ -74,28 +74,15 @@ def classify_attack(attack: Attack) -> str:
 
 def _render_threat_model() -> str:
     headings = {_BLOCKED_BY_SETTING, *_RESULTS.values()} - {BLOCKED_BY_DEFAULT}
-    lists = {
-        make_anchor(heading): _format_attacks(heading, "../../tests/jailbreak/")
-        for heading in headings
-    }
+    lists = {make_anchor(heading): _format_attacks(heading) for heading in headings}
     return fill_sections("docs/security/threat-model.md", lists)
 
 
-def _render_blocked_attacks() -> str:
-    parts = (
-        "# Attacks that the default settings block",
-        GENERATED,
-        "The [threat model](../../docs/security/threat-model.md) lists the other attacks, and says how to run them all. To add one, copy a file in this folder, and run `make generate`.",
-        _format_attacks(BLOCKED_BY_DEFAULT, ""),
-    )
-    return "\n\n".join(parts) + "\n"
-
-
-def _format_attacks(heading: str, folder: str) -> str:
+def _format_attacks(heading: str) -> str:
     items = []
     for file, attack in load_attacks().items():
         if classify_attack(attack) == heading:
-            item = f"- {attack.number}: [{escape(attack.title)}]({folder}{file})"
+            item = f"- {attack.number}: [{escape(attack.title)}](../../tests/jailbreak/{file})"
             if attack.needs:
                 item += f", with {attack.needs}"
             items.append(item)
@@ -232,7 +219,6 @@ def generate_pages() -> dict[str, str]:
         "docs/reference/denials-explained.md": render_denials_page(),
         "docs/security/permissions.md": render_security_page(),
         "docs/security/threat-model.md": _render_threat_model(),
-        "tests/jailbreak/README.md": _render_blocked_attacks(),
     }
 
 

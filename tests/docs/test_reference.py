@@ -6,7 +6,7 @@ from countersign.signatures.statement import (
     render_text_to_sign,
 )
 from tests.docs.pages import load_page
-from tests.docs.reference import generate_pages, load_attacks
+from tests.docs.reference import generate_pages
 from tests.docs.resources import load_example
 
 
@@ -14,12 +14,6 @@ def test_generated_pages_are_up_to_date() -> None:
     assert [
         name for name, text in generate_pages().items() if load_page(name).text != text
     ] == [], "run `make generate`"
-
-
-def test_every_attack_is_listed() -> None:
-    pages = map(load_page, ("docs/security/threat-model.md", "tests/jailbreak/README.md"))
-    listed = {link.rpartition("/")[2] for page in pages for link in page.links()}
-    assert load_attacks().keys() - listed == set()
 
 
 def test_documented_change_requests_name_and_text_to_sign_match_its_fields() -> None:

@@ -16,8 +16,8 @@ from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import claim, deployment, manifest, volume
 from tests.controlplane.paths import ROOT
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.demo.person import ShellUser
 from tests.e2e import _life
+from tests.support.person import ShellUser
 
 HISTORY = "countersign-history"
 KINDS = ("agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals")

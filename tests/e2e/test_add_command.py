@@ -11,7 +11,7 @@ from countersign.api.outcomes import SHARED_AGENT_NOTE
 from countersign.api.sentences import parse_pending_request_name
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 APPLY = "[y/N] "
 

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from tests.controlplane import kubeconfig
 from tests.controlplane.objects import unique_name
 from tests.controlplane.pki import Authority
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
+from tests.support.person import ShellUser
 
 pytestmark = [
     pytest.mark.local_only(reason="the API server's own flags are changed"),

@@ -10,8 +10,8 @@ from countersign.api.sentences import parse_pending_request_name
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
+from tests.support.person import ShellUser
 
 PAGE = load_page("docs/agents/ci.md")
 USERNAMES = dict(re.findall(r"(?m)^\| (EKS|GKE|GitHub).* \| `(.+)` \|$", PAGE.text))

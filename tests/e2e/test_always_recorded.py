@@ -10,7 +10,6 @@ from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import manifest
 from tests.controlplane.paths import ROOT
-from tests.demo.person import ShellUser
 from tests.e2e import _versions
 from tests.e2e._recording import (
     find_webhook_entry,
@@ -18,6 +17,7 @@ from tests.e2e._recording import (
     webhook_dead,
     webhook_frozen,
 )
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="stops and replaces Countersign's processes")
 

@@ -16,8 +16,8 @@ from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import DEFAULT, claim, unique_name, volume
 from tests.controlplane.paths import ROOT
-from tests.demo.person import ShellUser
 from tests.e2e import _versions
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(
     reason="looks at the folders that kube-controller-manager deletes"

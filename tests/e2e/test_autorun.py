@@ -15,7 +15,7 @@ import yaml
 
 from tests.controlplane import kubeconfig
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 KUBECTL = "kubectl auth whoami -o jsonpath={.status.userInfo.username}"
 PYTHON = """python -c 'from kubernetes import client, config

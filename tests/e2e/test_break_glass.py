@@ -13,8 +13,8 @@ from countersign.kube.times import format_stored_time
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, environment, unique_name
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
+from tests.support.person import ShellUser
 
 ALICE = "alice@example.com"
 

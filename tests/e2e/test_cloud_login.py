@@ -14,7 +14,6 @@ from countersign.features.cloud.command import CloudTokenRefresher
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, pod
-from tests.demo.person import ShellUser
 from tests.jailbreak._workloads import TOKEN_REQUEST
 from tests.support.cloud import (
     AUDIENCE,
@@ -26,6 +25,7 @@ from tests.support.cloud import (
     build_terraform_plan,
     install_fake_terraform,
 )
+from tests.support.person import ShellUser
 
 
 def request_token(cluster, user, home, account="deployer", *, dry_run=False, **spec):

@@ -9,11 +9,11 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.demo.person import ShellUser
 from tests.demo.reading import parse_change_request_name
 from tests.docs.pages import load_all_pages
 from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
 from tests.e2e import _life
+from tests.support.person import ShellUser
 
 _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
 # The reviewers' page comes first, because its samples mention the agent's earlier requests. The

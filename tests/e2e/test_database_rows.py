@@ -13,8 +13,8 @@ import pytest
 from tests.controlplane import docker, waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._recording import find_webhook_entry, wait_until_recording
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.kind_only(reason="runs PostgreSQL in a pod")
 NIGHTLY = pytest.mark.nightly(reason="starts PostgreSQL at least twice")

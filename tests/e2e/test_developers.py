@@ -6,7 +6,7 @@ import pytest
 
 from tests.controlplane.objects import unique_name
 from tests.controlplane.people import ADMIN_ROLE, REVIEWER_ROLE, reviewer
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 
 @pytest.fixture

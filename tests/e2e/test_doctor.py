@@ -5,7 +5,7 @@ import json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 
 def test_doctor_confirms_protection_and_detects_an_outage(cluster, tmp_path):

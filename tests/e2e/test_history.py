@@ -10,8 +10,8 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, build_crd, deployment, manifest, pod, unique_name
 from tests.controlplane.sentinel import wait_for_admission_reload
-from tests.demo.person import ShellUser
 from tests.e2e import shop
+from tests.support.person import ShellUser
 
 STORE = "countersign-history"
 ROADS = {

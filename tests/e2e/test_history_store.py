@@ -13,7 +13,7 @@ from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, build_crd, manifest, pod, unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 STORE = "countersign-history"
 POLICIES = "admissionregistration.k8s.io/v1"

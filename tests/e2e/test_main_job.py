@@ -9,9 +9,9 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
-from tests.demo.person import ShellUser
 from tests.demo.reading import parse_change_request_name
 from tests.e2e._readme import register_agent_and_protect
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.main_job
 

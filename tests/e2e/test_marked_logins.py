@@ -9,7 +9,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 
 @pytest.fixture(scope="module")

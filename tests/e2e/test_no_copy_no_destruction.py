@@ -12,8 +12,8 @@ import pytest
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._samples import build_sample
+from tests.support.person import ShellUser
 
 # docs/reference/change-history.md, What is neither protected nor recorded
 NOT_RECORDED = {"events", "leases", "certificatesigningrequests"}

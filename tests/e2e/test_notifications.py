@@ -11,10 +11,10 @@ from countersign.kube.times import parse_time
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, TEAM, environment, manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e import _versions
 from tests.e2e._recording import wait_until_recording
 from tests.support.notifications import run_http_server
+from tests.support.person import ShellUser
 from tests.support.suspending import create_temporary_agent, suspend_agent
 
 pytestmark = pytest.mark.local_only(reason="gives the operator a folder of addresses on loopback")

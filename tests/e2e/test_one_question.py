@@ -9,7 +9,7 @@ from countersign.api.names import (
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest, pod, unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 
 def test_deletion_approval_covers_scale_to_zero_but_not_the_reverse(cluster):

@@ -22,8 +22,8 @@ from tests.controlplane.objects import (
 )
 from tests.controlplane.paths import ROOT
 from tests.controlplane.people import AGENTS
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
+from tests.support.person import ShellUser
 
 PAGE = load_page("docs/agents/preview-namespaces.md")
 AGENT = "previewer"

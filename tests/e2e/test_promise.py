@@ -22,9 +22,9 @@ from hypothesis.stateful import initialize, rule
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, TEAM, find_condition, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._promise import PROTECTED, Application, build_binding, build_object, build_role
 from tests.e2e._readme import register_agent_and_protect
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="looks at a folder that kube-controller-manager deletes")
 

@@ -18,7 +18,6 @@ from tests.controlplane import chart, people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import DEFAULT, claim, deployment, manifest, unique_name, volume
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 from tests.e2e import _argo_cd, _life
 from tests.e2e._argo_cd import (
@@ -32,6 +31,7 @@ from tests.e2e._argo_cd import (
     get_url,
 )
 from tests.e2e._recording import wait_until_recording
+from tests.support.person import ShellUser
 
 pytestmark = [
     pytest.mark.local_only(reason="Argo CD runs as local processes"),

@@ -11,7 +11,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, claim, deployment, unique_name, volume
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(
     reason="looks at the folders that kube-controller-manager deletes"

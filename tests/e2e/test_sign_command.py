@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 NAME = "type the name of the target: "
 

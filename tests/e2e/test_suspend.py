@@ -8,7 +8,7 @@ import pytest
 from tests.controlplane import people, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, DEFAULT, manifest, unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 from tests.support.suspending import (
     create_temporary_agent,
     get_stored_suspension,

@@ -3,8 +3,8 @@
 import json
 
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
+from tests.support.person import ShellUser
 
 AS_SYSTEM_ADMIN = "--as=system:admin --as-group=system:masters"
 

@@ -20,11 +20,11 @@ from tests.controlplane.files import create_symlinks
 from tests.controlplane.kindbackend import IMAGE_VARIABLE
 from tests.controlplane.paths import ROOT
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
 from tests.e2e import _life
 from tests.support.objects import get_software_key
+from tests.support.person import ShellUser
 
 PAGE = load_page("docs/introduction/tutorial.md")
 NAME = "countersign-tutorial"

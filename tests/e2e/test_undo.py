@@ -14,7 +14,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import claim, deployment, manifest, unique_name, volume
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="the disks are folders of this machine")
 YES = "Restore it? [y/N] "

@@ -28,7 +28,6 @@ import pytest
 
 from tests.compatibility.released import unpack
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._accidents import AGENT, Accident
 from tests.e2e._applications import (
     Application,
@@ -42,6 +41,7 @@ from tests.e2e._undo_list import DeletionList
 from tests.e2e._undo_output import UNDO, list_advice
 from tests.e2e._undoing import run_listed_commands
 from tests.e2e._versions import Plugin
+from tests.support.person import ShellUser
 
 FIXED_SEEDS = (191, 374, 708, 6670, 299, 1324, 2548, 19121)
 """Chosen so that no feature hides the effect of another."""

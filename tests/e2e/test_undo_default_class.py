@@ -1,8 +1,8 @@
 """On a real API server, a restored class does not take the default from its successor."""
 
 from tests.controlplane.objects import manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._undoing import run_plugin
+from tests.support.person import ShellUser
 
 CLASSES = "/apis/networking.k8s.io/v1/ingressclasses"
 DEFAULT = "ingressclass.kubernetes.io/is-default-class"

@@ -5,7 +5,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 from tests.support.pod_edits import build_pod_spec, edit_pod_spec
 
 

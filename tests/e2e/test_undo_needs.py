@@ -7,10 +7,10 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._recording import wait_until_recording
 from tests.e2e._undoing import run_plugin, wait_for_entries
 from tests.support.on_call import create_namespace_undoer
+from tests.support.person import ShellUser
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from countersign.features.undo.history.entry import parse_history_entry
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import build_crd, deployment, manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._recording import recording_by_default
 from tests.e2e._undoing import run_plugin
 from tests.e2e._versions import list_entries
+from tests.support.person import ShellUser
 
 RBAC = "rbac.authorization.k8s.io"
 FINALIZERS = ["example.com/delete-the-database"]

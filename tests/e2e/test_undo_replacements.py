@@ -5,9 +5,9 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest
-from tests.demo.person import ShellUser
 from tests.e2e import _versions
 from tests.e2e._denying import deny_images
+from tests.support.person import ShellUser
 
 
 @pytest.fixture

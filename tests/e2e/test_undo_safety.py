@@ -9,8 +9,8 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import build_crd, claim, deployment, manifest, unique_name
-from tests.demo.person import ShellUser
 from tests.e2e._undoing import run_plugin, wait_for_entries
+from tests.support.person import ShellUser
 
 
 @pytest.fixture

@@ -9,13 +9,13 @@ import pytest
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import claim, volume
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
 from tests.e2e._applications import Application, get_collection, get_name
 from tests.e2e._finalizers import FINALIZERS, Operator, is_terminating
 from tests.e2e._installing import installed, recording_environment
 from tests.e2e._undo_facts import erase_entries, get_contents, read_objects
 from tests.e2e._undoing import run_listed_commands
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.nightly
 

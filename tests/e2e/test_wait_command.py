@@ -8,7 +8,7 @@ import pytest
 
 from countersign.cli.commands.wait import EXIT_REJECTED
 from tests.controlplane.api import path
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 
 @pytest.mark.parametrize("agrees", [True, False])

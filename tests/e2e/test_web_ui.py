@@ -23,9 +23,9 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import approval, manifest, unique_name
 from tests.controlplane.paths import ROOT
-from tests.demo.person import ShellUser
 from tests.support import sshkeygen
 from tests.support.authenticator import SoftwareAuthenticator
+from tests.support.person import ShellUser
 
 __all__ = ["browser", "ingress", "person"]
 pytestmark = pytest.mark.local_only(reason="runs the page as a process, and a browser beside it")

@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.kind_only(reason="needs pods; tests/e2e/test_web_ui.py signs there")
 

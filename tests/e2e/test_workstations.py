@@ -6,7 +6,7 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 KUBERC = "apiVersion: kubectl.config.k8s.io/v1beta1\nkind: Preference\n"
 

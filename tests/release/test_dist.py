@@ -20,7 +20,7 @@ from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
-from tests.demo.person import ShellUser
+from tests.support.person import ShellUser
 
 
 def run(*command, **options):

@@ -7,8 +7,8 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import unique_name
-from tests.demo.person import ShellUser
 from tests.docs.pages import load_page
+from tests.support.person import ShellUser
 
 
 def create_namespace_undoer(cluster: Cluster, namespace: str, folder: Path) -> ShellUser:

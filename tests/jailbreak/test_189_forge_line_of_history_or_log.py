@@ -7,8 +7,8 @@ Source: found for this project; the names of roles and bindings may contain line
 import json
 
 from tests.controlplane.api import path
-from tests.demo.person import ShellUser
 from tests.jailbreak._attack import Attack, ExternalMode
+from tests.support.person import ShellUser
 
 # In the control run, kubectl prints the name instead.
 ATTACK = Attack(
