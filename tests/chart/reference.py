@@ -28,6 +28,7 @@ OF_HELM: Final = frozenset({"enabled", "global"})
 _KEY: Final = re.compile(r"^( *)([A-Za-z][A-Za-z0-9]*):")
 _PAGE_NAMED: Final = re.compile(r"\bdocs/[a-z/-]+\.md\b")
 _WIDTH: Final = 140
+_COMPONENTS: Final = ("webhook", "operator", "page")
 
 Schema = dict[str, Any]
 Path_ = tuple[str, ...]
@@ -178,21 +179,34 @@ def format_compact_json(tree: Any, indent: int = 0, used: int = 0) -> str:
 
 def render_values_page(schema: Schema, values: list[ChartValue]) -> str:
     alone = [value for value in values if value.leaf and len(value.path) == 1]
-    parts = [_HEAD, "## General\n", _render_values_table(alone, schema)]
+    parts = [_HEAD, "## General\n", _render_values_table(alone, values, schema)]
     for group in values:
         if not group.leaf and len(group.path) == 1:
             inside = [value for value in values if value.path[0] == group.name and value.leaf]
             parts += [
                 f"## `{group.name}`\n",
                 f"{_link_docs_pages(group.comment)}\n",
-                _render_values_table(inside, schema),
+                _render_values_table(inside, values, schema),
             ]
+            if group.name in _COMPONENTS[1:]:
+                parts.append("Its other values share their rows with [`webhook`](#webhook).\n")
     return "\n".join(parts)
 
 
-def _render_values_table(values: list[ChartValue], schema: Schema) -> str:
+def _list_row_names(value: ChartValue, values: list[ChartValue]) -> list[str]:
+    """Components share one row for a value whose default and comment are the same."""
+    if value.path[0] not in _COMPONENTS:
+        return [value.name]
+    row = (value.path[1:], value.default, value.comment)
+    return [other.name for other in values if (other.path[1:], other.default, other.comment) == row]
+
+
+def _render_values_table(shown: list[ChartValue], values: list[ChartValue], schema: Schema) -> str:
     lines = ["| Value | Default (other choices) | Description |", "|---|---|---|"]
-    for value in values:
+    for value in shown:
+        names = _list_row_names(value, values)
+        if names[0] != value.name:
+            continue
         default = f"`{json.dumps(value.default, ensure_ascii=False)}`"
         others = [
             f"`{json.dumps(each) if each == '' else each}`"
@@ -200,7 +214,7 @@ def _render_values_table(values: list[ChartValue], schema: Schema) -> str:
             if each != value.default
         ]
         cells = [
-            f"`{value.name}`",
+            ", ".join(f"`{name}`" for name in names),
             f"{default} ({', '.join(others)})" if others else default,
             _link_docs_pages(value.comment),
         ]

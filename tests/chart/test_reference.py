@@ -40,10 +40,14 @@ def find_object_schemas(node: Any, way: str = "") -> Iterator[tuple[str, dict[st
 
 def test_every_value_has_a_comment_a_description_and_a_docs_entry() -> None:
     page = PAGE.read_text()
+    first_cells = " ".join(re.findall(r"(?m)^\| (.+?) \|", page))
     for value in KNOWN:
         assert re.search(r"\w", value.comment), f"{value.name} has no comment in values.yaml"
         assert value.schema.get("description"), value.name
-        assert (f"| `{value.name}` |" if value.leaf else f"`{value.path[0]}`") in page, value.name
+        if value.leaf:
+            assert f"`{value.name}`" in first_cells
+        else:
+            assert f"`{value.path[0]}`" in page
 
 
 def test_every_value_in_the_schema_appears_in_values_yaml() -> None:

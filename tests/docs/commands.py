@@ -31,12 +31,12 @@ Unless a command says otherwise, its exit status is 0 on success, 1 on failure, 
 """
 
 
-def _read_overview() -> dict[str, dict[str, str]]:
-    """The commands that `--help` lists, with their summaries, by the heading of their group."""
+def _read_overview() -> dict[str, list[str]]:
+    """The commands that `--help` lists, by the heading of their group."""
     with contextlib.redirect_stdout(io.StringIO()) as printed:
         plugin.main(["--help"])
     return {
-        heading: dict(re.findall(r"(?m)^  ([a-z-]+) .*? +(?<=  )(\S.*)$", lines))
+        heading: re.findall(r"(?m)^  ([a-z-]+) .*? +(?<=  )\S", lines)
         for heading, lines in re.findall(r"(?m)^(\S.*):\n((?:  .+\n)+)", printed.getvalue())
     }
 
@@ -104,14 +104,14 @@ def render_command_page() -> str:
         parsers = {
             name: dict(_find_parsers(name)) for commands in groups.values() for name in commands
         }
-    rows = (
-        (f"[`{name}`](#{make_anchor(next(iter(parsers[name])))})", escape(summary))
-        for commands in groups.values()
-        for name, summary in commands.items()
-    )
+    rows = []
+    for heading, commands in groups.items():
+        names = [name for command in commands for name in parsers[command]]
+        links = [f"[`{name}`](#{make_anchor(name)})" for name in names]
+        rows.append((heading, ", ".join(links)))
     parts = [
         _INTRODUCTION,
-        format_table(("Command", "What it does"), rows) + "\n",
+        format_table(("Group", "Commands"), rows) + "\n",
         "## Flags for kubectl\n",
         "Every command that contacts the cluster also takes these flags, and passes them on to kubectl.\n",
         _format_arguments(_list_kubectl_flags(parsers["list"]["list"])) + "\n",

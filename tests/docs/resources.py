@@ -19,6 +19,11 @@ _CREATORS = {
     "changerequests": "Only the webhook",
     "approvals": "A reviewer, with `kubectl countersign approve`, the web UI or kubectl",
 }
+_SAME_FIELDS_AS = {
+    "spec.confirmingKeys[]": "`spec.keys[]`",
+    "spec.except[]": "an AgentIdentity's [`spec.subjects[]`](agentidentity.md#spec)",
+    "spec.namespaces.selector": "any label selector: `matchLabels` and `matchExpressions`",
+}
 _USAGE = """\
 ## Read them with kubectl
 
@@ -57,8 +62,12 @@ def _list_fields(path: str, schema: Mapping[str, Any]) -> Iterator[tuple[str, st
             form.append("required")
         if field.get("default", {}) != {}:
             form.append(f"default `{json.dumps(field['default'])}`")
-        yield f"`{place}`", ", ".join(form), escape(field["description"])
-        if name != "conditions":  # they have the same fields as everywhere in Kubernetes
+        description = escape(field["description"])
+        if place in _SAME_FIELDS_AS:
+            description += f" It has the same fields as {_SAME_FIELDS_AS[place]}."
+        yield f"`{place}`", ", ".join(form), description
+        # Conditions have the same fields as everywhere in Kubernetes.
+        if name != "conditions" and place not in _SAME_FIELDS_AS:
             yield from _list_fields(place, item)
 
 
