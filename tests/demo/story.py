@@ -237,14 +237,17 @@ class Story:
         return replace(person, environment=environment)
 
     def _create_demo_namespace(self) -> None:
-        """Creates the namespace, and replaces one that an earlier demo left in a kept cluster.
+        """Creates the namespace with its objects and volumes.
 
         The load balancer's address is set manually, because there is no cloud.
         """
+        earlier = self.cluster.kubectl("alice", "get", "persistentvolume", f"{NAMESPACE}-0")
+        expect(
+            earlier.returncode != 0,
+            f"This cluster retains the disks of an earlier demo. End it, and start again: COUNTERSIGN_STATE={self.cluster.paths.state} make down",
+        )
         address = '{"status":{"loadBalancer":{"ingress":[{"ip":"203.0.113.10"}]}}}'
         for command in (
-            f"delete namespace {NAMESPACE} --ignore-not-found",
-            f"delete -f {MANIFEST} --ignore-not-found",
             f"create namespace {NAMESPACE}",
             f"apply -f {MANIFEST}",
             f"patch service api -n {NAMESPACE} --subresource=status --type=merge -p {address}",
