@@ -87,7 +87,7 @@ def _check_protection(cluster: Cluster, scope: str) -> None:
     """Checks protection with dry runs. The predefined agents require approval in every scope, and
     `reconfigure` has already waited for that.
     """
-    machine = cluster.new_service_account("deployer", "cluster-admin", namespace="agents")
+    machine = cluster.new_service_account("deployer", "cluster-admin", namespace="default")
     held = {"alice": scope != "Agents", machine: scope == "Everyone", "rogue": True}
     for who, expected in held.items():
         _wait_for_dry_run_result(cluster, who, "agents", held=expected)
