@@ -70,7 +70,7 @@ def test_undo_restores_a_deleted_namespace_with_its_data(cluster, namespace, dis
     listed = alice.run("kubectl countersign undo").text
     [row] = [line for line in listed.splitlines() if namespace in line]
     assert re.match(r"\d+s ago +system:serviceaccount:agents:kiro \(approved by bob\) ", row), row
-    assert " and 1 volume, 1Mi " in row
+    assert " and 1 volume, 1 MiB " in row
     assert row.endswith(f" kubectl countersign undo {namespace}")
     refused = kiro.run(f"kubectl countersign undo {namespace} --yes")
     assert (

@@ -10,9 +10,9 @@ from tests.features.undo.cli._retained import build_record
     ("sizes", "words"),
     [
         ((), "no volumes"),
-        (("10G",), "1 volume, 9.313Gi"),
-        (("512Mi",), "1 volume, 512Mi"),
-        (("1Ti", "50Gi"), "2 volumes, 1074Gi"),
+        (("10G",), "1 volume, 9.313 GiB"),
+        (("512Mi",), "1 volume, 512 MiB"),
+        (("1Ti", "50Gi"), "2 volumes, 1.049 TiB"),
     ],
 )
 def test_volume_summary_states_count_and_total_size(sizes, words):

@@ -49,7 +49,7 @@ def test_undo_lists_the_restorable_deletions(cluster):
         [
             "23h ago",
             "system:serviceaccount:agents:kiro (approved by bob)",
-            "namespace payments with 2 volumes, 100Gi",
+            "namespace payments with 2 volumes, 100 GiB",
             "6d",
             f"{get_program_name()} undo payments",
         ],
@@ -92,7 +92,7 @@ def test_undo_restores_the_namespace_with_its_volumes_and_workloads(cluster):
     }
     facts = cluster.shown.partition("Restore it?")[0]
     assert (
-        "Restores         2 volumes, 100Gi\n                 PVC payments/data-0, 50Gi\n" in facts
+        "Restores         2 volumes, 100 GiB\n                 PVC payments/data-0, 50Gi\n" in facts
     )
     assert "Not restorable   Secrets\n" in facts
     assert "Namespace payments is restored." in cluster.shown
@@ -363,7 +363,7 @@ def test_undo_restores_a_deleted_pvc_whose_namespace_still_exists(cluster):
     add_surviving_pvc(cluster, 1)
     cluster.objects["persistentvolumes", "", OLD["data-0"]]["status"]["phase"] = "Released"
     print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
-    assert "namespace payments with 2 volumes, 100Gi" in cluster.shown
+    assert "namespace payments with 2 volumes, 100 GiB" in cluster.shown
     assert run_undo(cluster, cluster.build_interactive_terminal("y"), "payments", LATER) == 0
     assert cluster.get_bound_pvcs() == OLD
     with pytest.raises(CountersignError, match="Nothing was deleted"):

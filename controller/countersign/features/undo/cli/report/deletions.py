@@ -14,6 +14,7 @@ from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.document import JsonObject
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
+from countersign.presentation.recoverability import format_size
 from countersign.presentation.text import format_count
 
 _MAX_USERS: Final = 2
@@ -119,8 +120,8 @@ def format_volume_count_and_size(volumes: Sequence[RecordedVolume]) -> str:
     if not volumes:
         return "no volumes"
     count = format_count(len(volumes), "volume")
-    size = sum(parse_quantity_bytes(each.size) for each in volumes) / 2**30
-    return f"{count}, {size:.4g}Gi" if size >= 1 else f"{count}, {size * 1024:.4g}Mi"
+    size = sum(parse_quantity_bytes(each.size) for each in volumes)
+    return f"{count}, {format_size(size)}"
 
 
 def format_volume_lines(volumes: Sequence[RecordedVolume]) -> list[str]:

@@ -122,7 +122,7 @@ def _list_claims(records: Sequence[DeletionRecord], steps: Sequence[UndoStep]) -
         volumes += [volume for volume in record.volumes if volume.claim in claims]
     lines = []
     if volumes:
-        lines = [format_volume_count_and_size(volumes), *format_volume_lines(volumes)]
+        lines = [format_volume_count_and_size(volumes), *sorted(format_volume_lines(volumes))]
     without_volume = claims - {volume.claim for volume in volumes}
     return lines + [f"PVC {claim}" for claim in sorted(without_volume)]
 
