@@ -6,7 +6,7 @@ UNDO = "kubectl countersign undo"
 # The test itself repeats a failed command, once it has removed the obstacles.
 _NO_REMEDY = re.compile(
     r"To (reverse|see|list|run one again|check that|wait again)|Also retained| instead, run"
-    r"|Then run:|: Once "
+    r"|Then run:|\bOnce "
 )
 _COMMAND = re.compile(r"(?:run(?! in a terminal)[^:]*: +|^ +)(kubectl .*)")
 _INSTRUCTION = re.compile(r"^Next\b|\b([Rr]un|[Aa]dd|Ask|Check|Fix)\b")

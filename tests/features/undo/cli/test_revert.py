@@ -45,7 +45,7 @@ def test_undo_shows_its_plan_and_counts_each_outcome(shop):
     assert shop.calls == []
     assert shop.undo(answers=["y"]) == 0
     assert [" ".join(each.split()) for each in shop.shown.splitlines()[:4]] == [
-        "STEP OBJECT NOTE",
+        "PLAN OBJECT NOTE",
         "skip ConfigMap shop/new it is new. To delete it, add --created",
         "restore ConfigMap shop/settings",
         "revert Secret shop/db restores the Secret's previous value; data.key",

@@ -74,7 +74,7 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         )
         previous = note
     if rows:
-        terminal.print_table(("STEP", "OBJECT", "NOTE"), rows)
+        terminal.print_table(("PLAN", "OBJECT", "NOTE"), rows)
     if plan.has_work and any(cause.always for cause in selection.causes):
         warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
         terminal.print_line(style_yellow(warning))

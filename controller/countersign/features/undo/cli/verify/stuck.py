@@ -16,7 +16,7 @@ from countersign.kube.document import get_string
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 20
-STUCK_ADVICE: Final = f"If the operator of the terminating objects still runs, wait for it. If it is gone, do not start it, because it would delete their data. Instead, follow {MANUAL}operations/stuck-deletion.md"
+STUCK_ADVICE: Final = f"The operator of the terminating objects deletes their data if it runs. If it is gone, do not start it, but follow {MANUAL}operations/stuck-deletion.md"
 
 
 def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> UndoFinding:
@@ -40,7 +40,7 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
     for title, names in rows.items():
         if names:
             lines.append(f"  {title}: {format_truncated_list(sorted(names), _MAX_LISTED)}")
-    remedy = f"{STUCK_ADVICE}\nThen run:"
+    remedy = f"{STUCK_ADVICE}\nOnce those objects are gone, run:"
     return UndoFinding(
         "", FindingCause.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
     )
