@@ -121,9 +121,8 @@ def get_mapping(tree: Any, *path: str) -> JsonObject:
 
 def get_string(tree: Any, *path: str) -> str:
     """The string at a path, or "" if the value is absent or has another type."""
-    for step in path:
-        tree = tree.get(step) if isinstance(tree, _MAPPINGS) else None
-    return tree if isinstance(tree, str) else ""
+    value = get_mapping(tree, *path[:-1]).get(path[-1])
+    return value if isinstance(value, str) else ""
 
 
 def get_string_map(tree: Any, *path: str) -> dict[str, str]:
