@@ -167,7 +167,7 @@ class Story:
 
     def show_undo(self) -> None:
         self.stage.say(
-            "Countersign has retained the disks and copied the objects, also those that Bob's list left out, such as the Secret. Kubernetes creates the pods again."
+            "Countersign retained the disks, and copied each object as it was deleted, also the kinds that it did not list for Bob. Kubernetes creates the pods again."
         )
         self._expect_success(self.alice, f"kubectl countersign undo {NAMESPACE}", answers=_YES)
         pvcs = self.cluster.api.list(path("persistentvolumeclaims", namespace=NAMESPACE))
@@ -215,8 +215,12 @@ class Story:
 
     def show_decision_log(self) -> None:
         self.stage.say(
-            "Every decision is logged, a denial as “Refuse”. The records are numbered from 0, and form a hash chain."
+            "Every decision is logged, a denial as “Refuse”. The log is a hash chain, which `verify` checks from record 0."
         )
+        if not self.plain:
+            self.stage.say(
+                "Alice's attempt is not in it, since the plugin never sent her approval."
+            )
         self.cluster.collect_logs()
         shutil.copyfile(self.cluster.paths.decisions_log, self.alice.folder / "decisions.jsonl")
         ran = self._expect_success(

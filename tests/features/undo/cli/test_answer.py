@@ -117,7 +117,7 @@ def test_plan_names_what_was_deleted_beside_the_approved_namespace(shop):
     shop.delete(namespace)
     shop.undo("shop", dry_run=True, privileged=True)
     assert "Deployment: 1" not in shop.shown
-    assert "Deployment shop/trial   kiro deleted it separately" in shop.shown
+    assert "Deployment shop/trial: kiro deleted it separately" in shop.shown
 
 
 @pytest.mark.parametrize("place", PRINTED)

@@ -155,4 +155,4 @@ def test_new_load_balancer_may_have_another_address(shop, old, live, is_warned, 
     else:
         shop.delete(service)
     assert shop.undo(dry_run=dry_run) == 0
-    assert ("shop/edge may get another address" in shop.shown) == is_warned
+    assert ("shop/edge gets a new load balancer" in shop.shown) == is_warned

@@ -1,6 +1,6 @@
 """Prints what `undo` is about to do."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -17,6 +17,7 @@ from countersign.features.undo.cli.report.deletions import (
     format_volume_lines,
 )
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.times import format_time
@@ -46,38 +47,51 @@ class PlanDetails(NamedTuple):
 def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
     """Prints a table of the steps that write, or that leave their object alone by design.
 
-    If the user has named a deletion or disks, a summary comes first. The table then has only what
-    needs a note, such as what the plan adds to the deletion.
+    If the user has named a deletion or disks, it prints a summary instead. That names only the
+    objects that need a note, such as what the plan adds to the deletion.
     """
-    notes = {step.place: _explain_step(step, selection, plan, details) for step in plan.steps}
     steps = [step for step in plan.steps if step.writes or _is_left_alone(step)]
+    notes = {step.place: _explain_step(step, selection, plan, details) for step in steps}
     if selection.kind is not SelectionKind.CHANGES:
         title = "retained disks"
         if selection.kind is SelectionKind.DELETION:
             title = selection.records[0].target_description
         terminal.print_line(style_bold(f"Restore {title}"))
-        terminal.print_titled_rows(_summarize(selection, plan, details))
-        steps = [
-            step for step in steps if step.action is not UndoAction.RESTORE or notes[step.place]
-        ]
-    rows = []
+        summary = _summarize(selection, plan, details)
+        terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(plan, steps, notes)))])
+    elif steps:
+        terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(_build_rows(plan, steps, notes)))
+    if plan.has_work and any(cause.always for cause in selection.causes):
+        warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
+        terminal.print_line(style_yellow(warning))
+
+
+def _build_rows(
+    plan: Plan, steps: Sequence[UndoStep], notes: Mapping[ObjectLocation, str]
+) -> Iterator[Sequence[Part]]:
     previous = ""
     for step in steps:
         action = step.action.value if step.writes else style_yellow(step.action.value)
         note = notes[step.place]
-        rows.append(
-            (
-                action,
-                plan.names.describe(step.place),
-                "likewise" if note and note == previous else note,
-            )
+        yield (
+            action,
+            plan.names.describe(step.place),
+            "likewise" if note and note == previous else note,
         )
         previous = note
-    if rows:
-        terminal.print_table(("PLAN", "OBJECT", "NOTE"), rows)
-    if plan.has_work and any(cause.always for cause in selection.causes):
-        warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
-        terminal.print_line(style_yellow(warning))
+
+
+def _group_notes(
+    plan: Plan, steps: Sequence[UndoStep], notes: Mapping[ObjectLocation, str]
+) -> Iterator[str]:
+    """Yields a line for each note, with the objects that share it."""
+    groups = defaultdict(list)
+    for step in steps:
+        action = "" if step.action is UndoAction.RESTORE else step.action.value
+        if note := "; ".join(filter(None, (action, notes[step.place]))):
+            groups[note].append(plan.names.describe(step.place))
+    for note, names in groups.items():
+        yield f"{', '.join(names)}: {note}"
 
 
 def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
@@ -104,8 +118,6 @@ def _list_contents(records: Sequence[DeletionRecord], steps: Sequence[UndoStep])
     lines = _list_claims(records, steps)
     restored = [step for step in steps if step.action is UndoAction.RESTORE and not step.is_claim]
     kinds = Counter(get_string(step.wanted, "kind") for step in restored)
-    if records[0].is_namespace:  # The title names it already.
-        del kinds["Namespace"]
     if kinds:
         lines.append(", ".join(f"{kind}: {count}" for kind, count in sorted(kinds.items())))
     return lines or ["no volumes"]

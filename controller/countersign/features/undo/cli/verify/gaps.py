@@ -150,7 +150,7 @@ def _find_new_load_balancers(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]
             yield UndoFinding(
                 step.place.display_name,
                 FindingCause.NEW_ADDRESS,
-                f"Warning: the load balancer of Service {step.place.namespaced_name} may get another address.",
+                f"Warning: Service {step.place.namespaced_name} gets a new load balancer, which may have another address.",
                 "Update the DNS records and firewall rules that have the old one.",
             )
 
