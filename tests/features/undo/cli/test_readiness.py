@@ -142,7 +142,7 @@ def test_repeated_command_waits_again(shop, clock, names, is_deleted):
         shop.update(web, spec=build_workload(image="bad")["spec"])
     assert shop.undo(*names) == 0
     command = f"countersign undo {' '.join(names) or '--by kiro'}"
-    assert f"get ready, run:\n  {command} --wait\n" in shop.shown
+    assert f"get ready (nothing is restored twice), run:\n  {command} --wait\n" in shop.shown
     assert (shop.undo(*names, wait=MINUTE), clock.seconds) == (1, 60)
     assert shop.shown.endswith(
         f"0 of 1, after 1m.\nNext: To wait again, run:\n  {command} --wait=1m\n"

@@ -16,6 +16,7 @@ from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import diff_fields
@@ -40,8 +41,8 @@ def test_undo_reports_and_skips_fields_changed_by_others_since(harness):
         {"a": "1", "b": "people's", "c": "people's"},
     )
     assert (
-        describe_notes([*step.notes, *step.obstacles])
-        == "data.a; these fields do not have the values that the selected changes gave them, so they are not reverted: data.b. Check their current values yourself"
+        describe_notes([*step.notes, *step.obstacles], ObjectNames())
+        == "data.a; some of its fields have other values by now, and are not reverted: data.b"
     )
     assert "partly" in render_changes(harness)
 

@@ -41,11 +41,19 @@ def describe_privileges(cluster, place, wanted, live=None):
 @pytest.mark.parametrize(
     ("place", "wanted", "why"),
     [
-        (WEB, workload(serviceAccountName="strong"), "the rule Workload"),
-        (WEB, workload(serviceAccount="strong"), "the rule Workload"),
-        (WEB, workload(serviceAccountName="", serviceAccount="strong"), "the rule Workload"),
-        (WEB._replace(namespace="agents"), workload(serviceAccountName="kiro"), "Workload"),
-        (WEB, workload(hostPID=True), "the rule NodeAccess"),
+        (WEB, workload(serviceAccountName="strong"), "access to a ServiceAccount"),
+        (WEB, workload(serviceAccount="strong"), "access to a ServiceAccount"),
+        (
+            WEB,
+            workload(serviceAccountName="", serviceAccount="strong"),
+            "access to a ServiceAccount",
+        ),
+        (
+            WEB._replace(namespace="agents"),
+            workload(serviceAccountName="kiro"),
+            "access to a ServiceAccount",
+        ),
+        (WEB, workload(hostPID=True), "node"),
         (
             ObjectLocation(RBAC, "v1", "rolebindings", "payments", "x"),
             binding("all", "mine"),
@@ -62,7 +70,7 @@ def describe_privileges(cluster, place, wanted, live=None):
                 "type": "kubernetes.io/service-account-token",
                 "metadata": {"annotations": {"kubernetes.io/service-account.name": "strong"}},
             },
-            "the rule TokenSecret",
+            "access to a ServiceAccount",
         ),
         (
             ObjectLocation("sparkoperator.k8s.io", "v1", "sparkapplications", "payments", "x"),
@@ -92,7 +100,7 @@ def test_undo_flags_objects_that_an_agent_would_be_forbidden_to_write(cluster, p
 
 def test_privilege_check_considers_the_live_objects_serviceaccount(cluster):
     live = workload(serviceAccountName="strong")
-    assert "Workload" in describe_privileges(
+    assert "access to a ServiceAccount" in describe_privileges(
         cluster, WEB, workload("evil", serviceAccountName="strong"), live
     )
     assert not describe_privileges(cluster, WEB, {"spec": {**live["spec"], "replicas": 3}}, live)

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.listing.search import FoundAccidents
-from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.read.cascades import is_near_any
 from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
@@ -55,6 +54,8 @@ def _find_planned_deletions(
     context: Context, found: FoundAccidents, roots: Sequence[HistoryEntry]
 ) -> set[HistoryEntry]:
     """The result is empty if planning fails. Each deletion then keeps its own row."""
+    from countersign.features.undo.cli.plan.joins import join_objects  # noqa: PLC0415  # Imported lazily for a fast start
+
     # For a CRD's objects, the planner would read the whole history. This part has them already.
     history = found.history._replace(scope=EVERYTHING)
     selection = Selection(SelectionKind.CHANGES, history, causes=roots, cascades=found.cascades)

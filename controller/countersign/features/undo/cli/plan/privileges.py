@@ -145,7 +145,8 @@ def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
         if row.evaluator is None or row.evaluate_request(_build_rule_context(access, row, request)):
             if row.account:
                 return "it gives access to a ServiceAccount that agents may not use"
-            return "it could give access or delete data"
+            sentence = row.denial_message.partition(". ")[0].removesuffix(".")
+            return f"an agent would be denied it: {sentence}"
     return ""
 
 

@@ -59,7 +59,7 @@ def list_unawaited(
     if will_wait:
         yield from _find_custom_resources(steps, names)
     elif any(step.place.qualified_resource in WORKLOADS for step in steps):
-        remedy = "To check that the workloads get ready, run:"
+        remedy = "To check that the workloads get ready (nothing is restored twice), run:"
         yield UndoFinding("", FindingCause.NOT_AWAITED, "", remedy, rerun=Rerun.WAIT)
 
 
