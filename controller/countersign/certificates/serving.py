@@ -9,8 +9,9 @@ import asyncio
 import logging
 import os
 import ssl
+import tempfile
 from datetime import timedelta
-from typing import Final
+from typing import IO, Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -165,22 +166,25 @@ class ServingCertificate:
 
 
 def _build_tls_context(key_pair: TlsKeyPair, client_authorities: str) -> ssl.SSLContext:
-    """Builds a TLS context that serves the key pair.
-
-    Python loads a certificate chain only from a file, and the file system may be read-only, so this
-    uses an in-memory file. Raises UnusableCertificateError.
-    """
+    """Builds a TLS context that serves the key pair. Raises UnusableCertificateError."""
     context = _build_base_tls_context(client_authorities)
-    descriptor = os.memfd_create("serving-certificate")
-    try:
-        with open(descriptor, "wb", closefd=False) as file:
-            file.write(key_pair.key_pem + encode_pem_bundle(key_pair.certificates))
-        context.load_cert_chain(f"/proc/self/fd/{descriptor}")
-    except ssl.SSLError as error:
-        raise UnusableCertificateError(str(error)) from error
-    finally:
-        os.close(descriptor)
+    # Python loads a certificate chain only from a file.
+    with _open_unnamed_file() as file:
+        file.write(key_pair.key_pem + encode_pem_bundle(key_pair.certificates))
+        file.flush()
+        try:
+            context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
+        except ssl.SSLError as error:
+            raise UnusableCertificateError(str(error)) from error
     return context
+
+
+def _open_unnamed_file() -> IO[bytes]:
+    """In the image, this is a file in memory, because the pod's file system is read-only."""
+    if hasattr(os, "memfd_create"):
+        return os.fdopen(os.memfd_create("serving-certificate"), "wb")
+    # `make demo` can run on a Python that was built for an old glibc, such as conda-forge's.
+    return tempfile.TemporaryFile()
 
 
 def _build_base_tls_context(client_authorities: str) -> ssl.SSLContext:
