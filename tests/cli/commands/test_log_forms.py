@@ -401,6 +401,15 @@ def test_truncated_gzip_log_is_reported(tmp_path, capsys):
     )
 
 
+@pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress])
+@pytest.mark.parametrize("rest", [b"", b"\xff" * 100], ids=["truncated", "corrupt"])
+def test_compressed_log_that_is_damaged_at_its_start_is_reported(compress, rest, tmp_path, capsys):
+    file = tmp_path / "log"
+    file.write_bytes(compress(join_lines(build_log_lines()).encode())[:20] + rest)
+    assert log_command(["verify", str(file)]) == 2
+    assert "It may be truncated or corrupt: fetch it again." in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("depth", [700, 20_000])
 @pytest.mark.parametrize(("opening", "closing"), [('{"a":', "}"), ("[", "]"), ("[", "")])
 @pytest.mark.parametrize("seq", ['"seq":6', '"seq":6.0', '"sec":6'])

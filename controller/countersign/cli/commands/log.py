@@ -11,8 +11,9 @@ import argparse
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import closing, suppress
+from io import BufferedReader
 from pathlib import Path
 from typing import Any, BinaryIO, Final, TypeVar
 
@@ -325,8 +326,7 @@ def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet:
         raise CountersignError(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
         ) from None
-    with stream, open_log_as_text(stream, file) as text:
-        found = _wrap_read_errors(read_log_entries(text), file)
+    with stream, closing(_read_entries(stream, file)) as found:
         try:
             return process_entries(
                 found if quiet or not sys.stderr.isatty() else _show_progress(found, stream)
@@ -337,9 +337,13 @@ def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet:
             ) from None
 
 
-def _wrap_read_errors(log_entries: Iterator[str], file: str) -> Iterator[str]:
+def _read_entries(stream: BufferedReader, file: str) -> Generator[str, None, None]:
+    """Raises CountersignError."""
     try:
-        yield from log_entries
+        with open_log_as_text(stream, file) as text:
+            yield from read_log_entries(text)
+    except CountersignError:
+        raise
     except (EndlessLineError, MemoryError):
         raise CountersignError(
             f"{file} has a line that is too long to read. Export the log with one record on each line."
