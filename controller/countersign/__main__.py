@@ -177,6 +177,10 @@ def _wrap_stream(stream: TextIO, errors: str) -> TextIO:
 
 def _detach_output_streams() -> None:
     """Keeps Python from trying again, at exit, to flush the output that it could not write."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, _FlushingStream):
+            with suppress(OSError):
+                stream.close()
     sys.stdout = sys.stderr = None
 
 

@@ -178,6 +178,7 @@ class Kubectl:
         self._process_slots = BoundedSemaphore(_MAX_PARALLEL_CALLS)
         self._proxy: KubectlProxy | None = None
         self._proxy_lock = Lock()
+        self._prefix_lock = Lock()
 
     @contextmanager
     def share_login(self) -> Iterator[None]:
@@ -239,7 +240,8 @@ class Kubectl:
                 return _parse_json_output(answer)
         if verb == "patch":  # It has no --raw.
             return self.run_json("patch", *_build_patch_arguments(path, body))
-        arguments = [verb, f"--raw={self._raw_api_path_prefix}{path}"]
+        with self._prefix_lock:  # Or each thread would ask kubectl, whose wrapper may prompt.
+            arguments = [verb, f"--raw={self._raw_api_path_prefix}{path}"]
         if body:
             arguments += ["-f", "-"]
         if verb == "replace":  # kubectl 1.27 would first download the whole OpenAPI schema.

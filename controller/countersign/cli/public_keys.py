@@ -234,6 +234,7 @@ def _download_keys(url: str) -> bytes:
                     # This timeout is caught below, and reported like any other failed download.
                     raise TimeoutError("it takes too long")
     except HTTPError as error:
+        error.close()
         raise CountersignError(
             f"{url} returned {error.code} {error.reason}. Check the URL and the username in it."
         ) from None
