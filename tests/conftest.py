@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
+from hypothesis.internal.entropy import deterministic_PRNG
 
 from tests.controlplane import binaries, up
 from tests.controlplane.cluster import running_cluster
@@ -71,6 +72,9 @@ def pytest_collection():
 
     Afterwards it runs less often than by default, which saves the tests a few percent.
     """
+    # At its first use, Hypothesis warns unless the collector sees who holds its random generator.
+    with deterministic_PRNG():
+        pass
     gc.disable()
     try:
         return (yield)

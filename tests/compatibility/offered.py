@@ -159,14 +159,14 @@ def _capture_parser(words: list[str]) -> argparse.ArgumentParser:
     def stop(parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
         raise _ParserCaptured(parser)
 
-    kept, argparse.ArgumentParser.parse_known_args = argparse.ArgumentParser.parse_known_args, stop
+    kept, argparse.ArgumentParser.print_help = argparse.ArgumentParser.print_help, stop
     try:
         with contextlib.redirect_stderr(io.StringIO()), contextlib.redirect_stdout(io.StringIO()):
             program.main([*words, "--help"])
     except _ParserCaptured as stopped:
         return stopped.parser
     finally:
-        argparse.ArgumentParser.parse_known_args = kept
+        argparse.ArgumentParser.print_help = kept
     return argparse.ArgumentParser(add_help=False)
 
 

@@ -69,7 +69,8 @@ def test_json_accessors_return_empty_values_for_missing_or_mistyped_fields():
 
 
 def test_one_deeply_nested_object_does_not_make_a_list_unreadable():
-    deep = '{"f:\\"}[":' * 5000 + "[]" + "}" * 5000
+    depth = 200_000  # Python 3.11 parses 1,000 levels, and 3.14 as many as its stack holds.
+    deep = '{"f:\\"}[":' * depth + "[]" + "}" * depth
     raw = f'{{"items":[{{"name":"a","fields":{deep},"after":1.50}},{{"name":"b"}}]}}'
     with pytest.raises(ValueError, match="too deeply"):
         document.parse_json(raw)
