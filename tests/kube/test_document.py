@@ -87,3 +87,13 @@ def test_copy_shares_no_container_and_keeps_the_spelling_of_numbers():
     assert document.render_canonical_json(copied) == text
     copied["items"][0].clear()
     assert document.render_canonical_json(original) == text
+
+
+@pytest.mark.parametrize("depth", [199, 200, 600, 3000])
+@pytest.mark.parametrize(("opening", "closing"), [('{"f:a":', "}"), ("[", "]")])
+def test_whatever_the_api_server_returns_can_be_copied_and_rendered(opening, closing, depth):
+    """Otherwise an agent could make `undo` crash, by nesting one object's `managedFields`."""
+    parsed = document.parse_api_json(opening * depth + "1" + closing * depth)
+    innermost = "1" if depth == 199 else "null"
+    rendered = document.render_canonical_json(document.copy_json(parsed))
+    assert rendered == opening * 199 + innermost + closing * 199

@@ -49,16 +49,33 @@ def parse_json(raw: bytes | bytearray | str) -> Any:
 def parse_api_json(raw: bytes | bytearray | str) -> Any:
     """Parse an answer of the API server. Raises ValueError.
 
-    Kubernetes stores objects that are nested more deeply than Python can parse, and any agent can
-    write one through `managedFields`. Their deepest parts become null, so that one such object
-    cannot make a whole list or watch unreadable.
+    Kubernetes stores objects that are nested more deeply than Python can parse, copy or render, and
+    any agent can write one through `managedFields`. Their deepest parts become null, so that one
+    such object cannot break a whole list, watch or command.
     """
     try:
-        return parse_json(raw)
+        tree = parse_json(raw)
+        if not _is_too_deep(tree):
+            return tree
     except ValueError as error:
         if not isinstance(error.__cause__, RecursionError):
             raise
     return parse_json(cut_deep_values(raw if isinstance(raw, str) else raw.decode()))
+
+
+def _is_too_deep(tree: Any) -> bool:
+    """Whether parsed JSON has an object or list at the depth `_MAX_API_DEPTH`."""
+    level: list[Any] = [[tree]]
+    for _ in range(_MAX_API_DEPTH):
+        level = [
+            child
+            for parent in level
+            for child in (parent.values() if type(parent) is dict else parent)
+            if type(child) is dict or type(child) is list
+        ]
+        if not level:
+            return False
+    return True
 
 
 def cut_deep_values(text: str) -> str:
