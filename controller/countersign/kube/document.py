@@ -16,6 +16,12 @@ Json: TypeAlias = dict[str, Any]
 JsonObject: TypeAlias = Mapping[str, Any]
 """A JSON object that we only read."""
 
+ALTERED: Final = "countersign:altered"
+"""The key in `metadata` that says why an object was not read as it is stored.
+
+Nobody can forge it, since the API server drops unknown keys from `metadata`.
+"""
+
 _EMPTY: Final[JsonObject] = {}
 # A check for `dict` is several times as fast as one for `Mapping`, and nearly always enough.
 _MAPPINGS: Final = (dict, Mapping)
@@ -168,6 +174,15 @@ def get_uid(document: JsonObject | None) -> str:
 def get_namespaced_name(document: JsonObject | None) -> str:
     """NAMESPACE/NAME; /NAME for an object without a namespace."""
     return f"{get_namespace(document)}/{get_name(document)}"
+
+
+def get_alteration(document: JsonObject | None) -> str:
+    """Why decoding changed the object outside its `managedFields`, or "" if it did not.
+
+    The reason is a clause such as "it is nested too deeply". Such an object has all of its
+    `metadata`, but any other field may be wrong or missing.
+    """
+    return get_string(document, "metadata", ALTERED)
 
 
 def get_owner_uids(document: JsonObject | None) -> set[str]:
