@@ -15,6 +15,9 @@ The history cannot be written:
 - "APPROVED, BUT THE HISTORY CANNOT BE WRITTEN: …"
 No copy for undo:
 - NO COPY FOR UNDO. … The person you work for can make this change.
+The object cannot be read whole:
+- Countersign cannot read the object whole, because
+- The object has too many fields to show to reviewers
 Too many open change requests:
 - "TOO MANY OPEN CHANGE REQUESTS: …"
 Locked down:

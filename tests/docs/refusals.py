@@ -26,6 +26,7 @@ from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
 from countersign.features.authorizer.rule import _format_denial_message, _resolve_denied_namespaces
 from countersign.features.undo.history import copy_rule
+from countersign.kube.decoder import Oddity
 from countersign.kube.errors import UnknownNamespaceError
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import VALIDATE_PATH
@@ -125,6 +126,7 @@ ANSWERS = {
     denial.deny_without_copy: tuple(
         denial.deny_without_copy(replace(CASE, target=SECRET), why) for why in copy_rule.REASONS
     ),
+    denial.deny_unreadable_object: (denial.deny_unreadable_object(CASE, Oddity.TOO_DEEP),),
     denial.deny_dry_run: (
         denial.deny_dry_run(CASE, 1, ""),
         denial.deny_dry_run(BY_PERSON, 2, REQUEST.meta.name, can_confirm=True),

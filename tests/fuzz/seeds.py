@@ -8,6 +8,7 @@ from typing import Any, Final
 from tests.fuzz.readers.review import REQUEST, SIGNED, STORY
 from tests.support.kinds import GROUP, Json
 from tests.support.objects import KIRO
+from tests.support.oddities import MANAGED_FIELDS, ODDITIES, nest, plant
 
 FOUND: Final = Path(__file__).parent / "corpus"
 WIRE_CASES: Final = Path(__file__).parents[1] / "http" / "cases"
@@ -113,7 +114,7 @@ def generate_admission_reviews() -> Iterator[tuple[str, bytes]]:
         _review(_KIRO, "UPDATE", spaces, orders, orders, namespace="orders"),
     )
     sound = _review(_KIRO, "DELETE", spaces, payments, namespace="payments")
-    yield "refused-bytes-that-are-no-text", sound.replace(b"2026-11-22", b"2026-\xfc1-22")
+    yield "an-object-with-bytes-that-are-no-text", sound.replace(b"2026-11-22", b"2026-\xfc1-22")
     yield "a-lone-surrogate", sound.replace(b"2026-11-22", b"\\ud800")
     for plural, name in (
         ("agentidentities", "kiro"),
@@ -233,7 +234,20 @@ def generate_access_reviews() -> Iterator[tuple[str, bytes]]:
     yield "nested-too-deeply", b'{"apiVersion":"authorization.k8s.io/v1","spec":' + b"[" * 2000
 
 
-_MADE: Final = {"review": generate_admission_reviews, "access": generate_access_reviews}
+def generate_stored_objects() -> Iterator[tuple[str, bytes]]:
+    thing = {"metadata": {"name": "a", "uid": "1", "ownerReferences": [{"uid": "2"}]}, "spec": {}}
+    oddities = {**ODDITIES, "many": b"[0.1,1e3]", "deep": nest(250), "deeper": nest(1200)}
+    for name, oddity in oddities.items():
+        yield f"{name}-in-managed-fields", plant(thing, MANAGED_FIELDS, oddity)
+        yield f"{name}-in-contents", plant(thing, ("spec", "raw"), oddity)
+    yield "refused-a-list", b"[]"
+
+
+_MADE: Final = {
+    "review": generate_admission_reviews,
+    "access": generate_access_reviews,
+    "stored": generate_stored_objects,
+}
 
 
 def load_seed_inputs(target: str) -> dict[str, bytes]:

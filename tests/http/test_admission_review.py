@@ -3,6 +3,7 @@
 Each case is a folder: request.json is the body, and expected.json is the decoded result.
 """
 
+import hashlib
 import json
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from countersign.api.digests import compute_write_digest
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.http.admission_review import (
     API_VERSION,
@@ -28,6 +30,7 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
+from tests.support.oddities import MANAGED_FIELDS, nest, plant
 
 CASES = sorted(path.name for path in (Path(__file__).parent / "cases").iterdir())
 
@@ -148,10 +151,7 @@ def test_our_custom_resources_decode_to_plain_dicts():
     )
 
 
-@pytest.mark.parametrize(
-    "document",
-    ["{", '{"a":}', '{"metadata":{"name":"\x01"}}', '{"a":' + "[" * 100_000 + "]" * 100_000 + "}"],
-)
+@pytest.mark.parametrize("document", ["{", '{"a":}', '{"metadata":{"name":"\x01"}}'])
 def test_malformed_object_raises_instead_of_yielding_a_value(document):
     """The error may come at decoding or when the field is read, but a wrong value is never
     returned.
@@ -160,10 +160,14 @@ def test_malformed_object_raises_instead_of_yielding_a_value(document):
         render_canonical_json(decode_admission_review(build_review_body(document)).object)
 
 
-def test_malformed_custom_resource_is_rejected_at_decoding():
-    deep = '{"a":' + "[" * 100_000 + "]" * 100_000 + "}"
-    with pytest.raises(InvalidReviewError):
-        decode_admission_review(build_review_body(deep, group="kube-countersign.dev"))
+@pytest.mark.parametrize("managers", [b"{}", nest(600)], ids=len)
+@pytest.mark.parametrize("spec", [nest(300), b"[1.50,1e999,%s]" % (b"9" * 5000)], ids=len)
+def test_digest_is_that_of_the_stored_object_as_long_as_it_can_be_computed(spec, managers):
+    raw = plant({"spec": "SPEC"}, MANAGED_FIELDS, managers).replace(b'"SPEC"', spec)
+    request = decode_admission_review(build_review_body(raw.decode()))
+    expected = hashlib.sha256(b'{"metadata":{},"spec":%s}' % spec).hexdigest()
+    assert compute_write_digest(request.object) == f"sha256:{expected}"
+    assert request.alterations == ()
 
 
 def test_invalid_utf8_in_a_username_is_rejected():
@@ -309,11 +313,16 @@ def test_any_uid_and_message_survive_encoding(uid, message):
     assert tree["response"]["allowed"] is False
 
 
+def test_name_of_any_length_is_read_and_cut():
+    tree = json.loads(load_case("a-namespace-is-deleted")[0])
+    tree["request"]["name"] = "x" * 5000
+    assert decode_admission_review(json.dumps(tree).encode()).name == "x" * 4096
+
+
 @pytest.mark.parametrize(
     ("field", "longest"),
     [
         (("uid",), 256),
-        (("name",), 4096),
         (("namespace",), 4096),
         (("userInfo", "username"), 4096),
         (("resource", "group"), 4096),

@@ -68,18 +68,6 @@ def test_json_accessors_return_empty_values_for_missing_or_mistyped_fields():
     assert list(document.get_list(TREE, "metadata", "name")) == []
 
 
-def test_one_deeply_nested_object_does_not_make_a_list_unreadable():
-    depth = 200_000  # Python 3.11 parses 1,000 levels, and 3.14 as many as its stack holds.
-    deep = '{"f:\\"}[":' * depth + "[]" + "}" * depth
-    raw = f'{{"items":[{{"name":"a","fields":{deep},"after":1.50}},{{"name":"b"}}]}}'
-    with pytest.raises(ValueError, match="too deeply"):
-        document.parse_json(raw)
-    first, second = document.parse_api_json(raw.encode())["items"]
-    assert (first["name"], first["after"].text, second) == ("a", "1.50", {"name": "b"})
-    with pytest.raises(ValueError, match="delimiter"):
-        document.parse_api_json(raw[:40_000])
-
-
 def test_copy_shares_no_container_and_keeps_the_spelling_of_numbers():
     text = '{"items":[{"ratio":1.50}]}'
     original = document.parse_json(text)
@@ -87,13 +75,3 @@ def test_copy_shares_no_container_and_keeps_the_spelling_of_numbers():
     assert document.render_canonical_json(copied) == text
     copied["items"][0].clear()
     assert document.render_canonical_json(original) == text
-
-
-@pytest.mark.parametrize("depth", [199, 200, 600, 3000])
-@pytest.mark.parametrize(("opening", "closing"), [('{"f:a":', "}"), ("[", "]")])
-def test_whatever_the_api_server_returns_can_be_copied_and_rendered(opening, closing, depth):
-    """Otherwise an agent could make `undo` crash, by nesting one object's `managedFields`."""
-    parsed = document.parse_api_json(opening * depth + "1" + closing * depth)
-    innermost = "1" if depth == 199 else "null"
-    rendered = document.render_canonical_json(document.copy_json(parsed))
-    assert rendered == opening * 199 + innermost + closing * 199

@@ -8,17 +8,22 @@ import asyncio
 import logging
 import ssl
 import threading
+from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
 import kopf
+from kopf._cogs.clients import api as kopf_api
 
 from countersign.api.names import GROUP
 from countersign.cache.informer import Informer, get_collection_path
+from countersign.kube.decoder import parse_api_json
+from countersign.kube.document import render_canonical_json
 from countersign.kube.trust import allow_legacy_ca_certificates
 
 _POLL_SECONDS: Final = 0.05  # How often to check whether kopf can start
+_read_kopf_lines: Final = kopf_api.iter_jsonlines
 
 
 class _KopfConnectionInfo(kopf.ConnectionInfo):
@@ -57,6 +62,8 @@ class KopfWatcher:
         """
         while not set(self._watches.kopf_paths) <= set(self._watches.synced_paths):  # noqa: ASYNC110  # kopf discovers only the kinds that exist when it starts
             await asyncio.sleep(_POLL_SECONDS)
+        # kopf has no setting for its decoder, and one deeply nested object would end it.
+        vars(kopf_api).update(get=_get_leniently, iter_jsonlines=_read_lines_leniently)
         stop = threading.Event()
         try:
             await asyncio.to_thread(
@@ -97,6 +104,16 @@ class KopfWatcher:
             event["type"] or "MODIFIED",
             event["object"],
         )
+
+
+async def _get_leniently(url: str, **options: Any) -> Any:
+    async with await kopf_api.request("get", url, **options) as response:
+        return parse_api_json(await response.read())
+
+
+async def _read_lines_leniently(content: Any) -> AsyncIterator[bytes]:
+    async for line in _read_kopf_lines(content):
+        yield render_canonical_json(parse_api_json(line)).encode()
 
 
 def build_kopf_settings() -> kopf.OperatorSettings:

@@ -28,7 +28,8 @@ from countersign.cli.kubectl_text import parse_error_text
 from countersign.cli.remedies import explain_failure, has_known_remedy
 from countersign.cli.status import Status
 from countersign.cli.transient_errors import RETRY_SECONDS, find_transient_cause
-from countersign.kube.document import JsonObject, get_list, get_string, parse_api_json
+from countersign.kube.decoder import parse_api_json
+from countersign.kube.document import JsonObject, get_alteration, get_list, get_string
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_for_display
 
@@ -217,7 +218,8 @@ class Kubectl:
             return None
 
     def run_json(self, *arguments: str) -> Any:
-        return _parse_json_output(self.run_text(*arguments, "-o", "json"))
+        answer, _ = self._run_waiting_for_first_authentication((*arguments, "-o", "json"))
+        return _parse_json_output(answer)
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         answer, stderr = self._run_waiting_for_first_authentication(
@@ -248,7 +250,7 @@ class Kubectl:
             arguments.append("--validate=false")
         return _parse_json_output(self._run_waiting_for_first_authentication(arguments, body)[0])
 
-    def _send_through_proxy(self, method: str, path: str, body: str) -> str | None:
+    def _send_through_proxy(self, method: str, path: str, body: str) -> bytes | None:
         """Returns None if the request needs a process of its own."""
         with self._proxy_lock:
             if self._proxy and self._proxy.is_broken:
@@ -263,14 +265,14 @@ class Kubectl:
             return None
         if isinstance(answer, Status):
             raise _build_error(answer.describe(), answer)
-        return answer.decode(errors="replace")
+        return answer
 
     @cached_property
     def _raw_api_path_prefix(self) -> str:
         return detect_raw_path_prefix(self)
 
     def run_text(self, *arguments: str) -> str:
-        return self._run_waiting_for_first_authentication(arguments)[0]
+        return self._run_waiting_for_first_authentication(arguments)[0].decode(errors="replace")
 
     def run_streaming(self, *arguments: str) -> None:
         _show_warnings(self._run_waiting_for_first_authentication(arguments, stream_output=True)[1])
@@ -310,7 +312,7 @@ class Kubectl:
 
     def _run_waiting_for_first_authentication(
         self, arguments: Sequence[str], document: str = "", *, stream_output: bool = False
-    ) -> tuple[str, str]:
+    ) -> tuple[bytes, str]:
         """Returns kubectl's stdout, and the stderr output that the user has not seen yet.
 
         The returned stdout is empty if it was streamed. Calls may run concurrently. If a kubeconfig
@@ -378,7 +380,7 @@ class Kubectl:
 
     def _run_kubectl_process(
         self, arguments: Sequence[str], document: str, *, stream_output: bool
-    ) -> tuple[str, str]:
+    ) -> tuple[bytes, str]:
         with self._process_slots:
             ended = run_process(
                 self.build_command_line(*arguments),
@@ -407,7 +409,13 @@ def _render_json(document: JsonObject) -> str:
 
     A ControllerRevision stores its data verbatim, and Kubernetes compares that data byte by byte.
     If we restored one with other spaces or escapes, its controller could not adopt it.
+
+    Raises KubectlError for an object that decoding has altered, since writing it would lose data.
     """
+    if alteration := get_alteration(document):
+        raise KubectlError(
+            f"Countersign cannot read this object whole, because {alteration}. So it does not write it: change it with kubectl"
+        )
     text = json.dumps(document, separators=(",", ":"), ensure_ascii=False)
     for character in "<>&\u2028\u2029":  # Go escapes exactly these.
         text = text.replace(character, f"\\u{ord(character):04x}")
@@ -496,7 +504,7 @@ def detect_raw_path_prefix(cluster: KubectlClient) -> str:
     if not prefix:
         return ""
     version = get_string(
-        _parse_json_output(cluster.run_text("version", "--client", "--output=json")),
+        _parse_json_output(cluster.run_text("version", "--client", "--output=json").encode()),
         "clientVersion",
         "gitVersion",
     )
@@ -562,11 +570,12 @@ def run_concurrently(*calls: Callable[[], Any]) -> list[Any]:
     return [future.result() for future in futures]
 
 
-def _parse_json_output(output: str) -> Any:
+def _parse_json_output(output: bytes) -> Any:
     try:
         return parse_api_json(output)
     except ValueError as error:
+        text = output.decode(errors="replace")
         raise KubectlError(
-            f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {output[:100]!a}",
-            output,
+            f"kubectl printed something that is not JSON ({error}). Check that the kubectl in your PATH is not a wrapper that adds output: {text[:100]!a}",
+            text,
         ) from None

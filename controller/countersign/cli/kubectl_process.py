@@ -21,7 +21,7 @@ _ENDED_BY_CTRL_C: Final = (-signal.SIGINT, 0xC000013A)  # The second is Windows'
 
 
 class EndedProcess(NamedTuple):
-    stdout: str
+    stdout: bytes
     """Empty if it was streamed."""
     stderr: str
     """After a success, only what the user has not seen yet."""
@@ -56,7 +56,7 @@ def run_process(
                 with suppress(BrokenPipeError), kubectl.stdin as pipe:
                     pipe.write(document.encode())
             stderr_reader.forward_prompts()
-            stdout = stdout_reader.read_all()
+            stdout = stdout_reader.read_bytes()
         except SystemExit:  # a signal is terminating this process
             kubectl.terminate()
             # Do not close the pipes, since that would block while an exec plugin also has them
@@ -88,9 +88,12 @@ class _PipeReader(Thread):
             while some := self._pipe.read1():
                 self._read += some
 
-    def read_all(self) -> str:
+    def read_bytes(self) -> bytes:
         self.join()
-        return self._read.decode("utf-8", "replace")
+        return bytes(self._read)
+
+    def read_all(self) -> str:
+        return self.read_bytes().decode("utf-8", "replace")
 
     def forward_prompts(self) -> None:
         """Show what the program prints while it waits for the user, such as a device login code.

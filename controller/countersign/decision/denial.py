@@ -424,6 +424,13 @@ def deny_forbidden(context: DenialContext, message: str) -> AdmissionAnswer:
     )
 
 
+def deny_unreadable_object(context: DenialContext, alteration: str) -> AdmissionAnswer:
+    return deny_forbidden(
+        context,
+        f"Countersign cannot read the object whole, because {alteration}. Reviewers can approve this only after a person has removed that part.",
+    )
+
+
 def deny_stateful_set_pvc_loss(
     context: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:

@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.api.types import GroupResource
-from countersign.kube.document import JsonObject, get_name, get_string, get_uid
+from countersign.kube.document import JsonObject, get_alteration, get_name, get_string, get_uid
 
 # How the API server generates a name (k8s.io/apiserver pkg/storage/names/generate.go)
 _MAX_PREFIX_LENGTH: Final = 58
@@ -78,6 +78,11 @@ class Request:
         if not self.name:
             return True
         return self.name.startswith(prefix) and len(self.name) == len(prefix) + _SUFFIX_LENGTH
+
+    @property
+    def alterations(self) -> tuple[str, ...]:
+        """Why its objects are not what the API server has sent. No digest of these may count."""
+        return tuple(filter(None, map(get_alteration, (self.object, self.old_object))))
 
     @property
     def target_uid(self) -> str:

@@ -11,8 +11,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
-from countersign.kube.document import ExactNumber, Json, cut_deep_values, reject_nan_and_infinity
+from countersign.kube.decoder import MAX_DEPTH
+from countersign.kube.document import ExactNumber, Json, reject_nan_and_infinity
 from countersign.kube.errors import CountersignError
+from countersign.kube.json_text import cut_deep_values
 from countersign.kube.times import render_time_microseconds
 
 
@@ -320,7 +322,7 @@ def _parse_json(text: str) -> Any:
     Only a changed record is nested deeply. Without its deepest parts, it can be shown and reported.
     """
     value = _decode_json(text)  # This comes first, since cutting is slow on an unclosed string.
-    shallow = cut_deep_values(text)
+    shallow = cut_deep_values(text, MAX_DEPTH)
     return value if shallow == text else _decode_json(shallow)
 
 

@@ -6,6 +6,8 @@ missing, because the API server leaves out empty ones.
 
 import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Annotated, Any, Final
 
@@ -13,8 +15,10 @@ import msgspec
 
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import AdmissionAnswer
-from countersign.kube.document import ExactNumber, JsonObject
+from countersign.kube.decoder import decode_object, find_oddity
+from countersign.kube.document import ALTERED, ExactNumber, Json, JsonObject, parse_json
 from countersign.kube.errors import CountersignError
+from countersign.kube.json_text import JsonText
 
 MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
 """Two objects of 3 MB, the API server's limit for a request, and 1 MB for the rest of the review.
@@ -22,10 +26,22 @@ MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
 An escape counts as one character.
 """
 
+MAX_NAME_LENGTH: Final = 4096
+"""A longer name is cut. Kubernetes does not limit the names of roles and bindings."""
+
+# The memory for the parsed objects of one review. If they need more, each gets half of it.
+_MAX_PARSED_BYTES: Final = 64 * 2**20
+# An object is left whole as long as its digest can be computed, since digests never change.
+_MAX_DEPTH: Final = 480
+# Repairing a review makes copies of its text, in which a character may take four bytes.
+_COPIES_TO_REPAIR: Final = 6
+
 # If all warnings together have more than 4096 runes, the API server cuts each to 256 (apiserver
 # pkg/endpoints/filters/warning.go).
 MAX_WARNING: Final = 256
 MAX_WARNINGS: Final = 4096
+
+TOO_MANY_PARTS: Final = "The objects in this review have too many parts. Make the Kubernetes object smaller, then retry."
 
 API_VERSION: Final = "admission.k8s.io/v1"
 KIND: Final = "AdmissionReview"
@@ -70,7 +86,7 @@ class _Request(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     operation: Operation
     user_info: _User
     sub_resource: _Text | None = None
-    name: _Text | None = None
+    name: str | None = None
     namespace: _Text | None = None
     object: dict[str, Any] | None = None
     old_object: dict[str, Any] | None = None
@@ -98,11 +114,47 @@ _REVIEW: Final = msgspec.json.Decoder(_Review, float_hook=ExactNumber)
 _ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
 
 
+def estimate_decoding_bytes(body: bytes) -> int:
+    """The memory that `decode_admission_review` needs, besides the characters of the strings."""
+    text = JsonText.scan(body)
+    parsed = min(text.estimate_parsed_bytes(), _MAX_PARSED_BYTES)
+    is_odd = find_oddity(text, _MAX_PARSED_BYTES)
+    return parsed + _COPIES_TO_REPAIR * len(body) if is_odd else parsed
+
+
 def decode_admission_review(body: bytes) -> Request:
-    """Parse one AdmissionReview.
+    """Parse one AdmissionReview. Odd objects are read as kube/decoder.py describes.
 
     Raises InvalidReviewError with a message that names the field and the remedy.
     """
+    if find_oddity(JsonText.scan(body), _MAX_PARSED_BYTES):
+        return _decode_leniently(body)
+    try:
+        return _decode_strictly(body)
+    except InvalidReviewError:
+        with suppress(InvalidReviewError):  # msgspec rejects some numbers that Kubernetes stores.
+            return _decode_leniently(body)
+        raise
+
+
+def _decode_leniently(body: bytes) -> Request:
+    text = JsonText.scan(body)
+    parts = {key: part for key in ("object", "oldObject") if (part := text.find("request", key))}
+    envelope = text.replace(parts.values(), b"null")
+    if envelope.estimate_parsed_bytes() > _MAX_PARSED_BYTES // 8:
+        raise InvalidReviewError(TOO_MANY_PARTS, HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
+    request = _decode_strictly(bytes(envelope))
+    max_bytes = _MAX_PARSED_BYTES
+    if text.estimate_parsed_bytes() > max_bytes:
+        max_bytes //= 2
+    try:
+        objects = {key: decode_object(part, max_bytes, _MAX_DEPTH) for key, part in parts.items()}
+    except ValueError as error:
+        raise _build_parse_error(body, error) from error
+    return replace(request, object=objects.get("object"), old_object=objects.get("oldObject"))
+
+
+def _decode_strictly(body: bytes) -> Request:
     try:
         check_utf8(body)
         review = _REVIEW.decode(body)
@@ -120,7 +172,7 @@ def decode_admission_review(body: bytes) -> Request:
         resource=request.resource.resource,
         subresource=request.sub_resource or "",
         namespace=request.namespace or "",
-        name=request.name or "",
+        name=(request.name or "")[:MAX_NAME_LENGTH],
         user=UserInfo(
             username=user.username,
             uid=user.uid or "",
@@ -134,18 +186,28 @@ def decode_admission_review(body: bytes) -> Request:
 
 
 def decode_review_header(start: bytes) -> Request | None:
-    """Parse who asks for what from the start of a review, or return None.
+    """Parse who asks for what from the start of a review that is too large, or return None.
 
-    The request has no objects: the API server writes them after the other fields.
+    The API server writes the objects last. Of these, the request has at most what identifies a
+    deleted one, which is marked as altered.
     """
     header, found, _ = start.partition(b',"object":')
     if not found:
         return None
+    metadata: Json = {ALTERED: "it was too large to read"}
+    text = JsonText.scan(start)
+    for key in ("name", "uid", "resourceVersion", "deletionTimestamp", "ownerReferences"):
+        if value := text.find("request", "oldObject", "metadata", key):
+            with suppress(ValueError):
+                metadata[key] = parse_json(bytes(value))
     try:
         # The two braces close the request and the review, which were cut off before `object`.
-        return decode_admission_review(header + b"}}")
+        request = _decode_strictly(header + b"}}")
     except InvalidReviewError:
         return None
+    if request.operation is Operation.DELETE:
+        return replace(request, old_object={"metadata": metadata})
+    return request
 
 
 def check_utf8(body: bytes) -> None:

@@ -6,7 +6,7 @@ digests need numbers exactly as they were written.
 """
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, ClassVar, Final, Protocol
@@ -19,13 +19,14 @@ from countersign.api.names import MANUAL
 from countersign.decision.request import Request as ReviewRequest
 from countersign.http.admission_review import (
     MAX_REVIEW_BYTES,
+    TOO_MANY_PARTS,
     InvalidReviewError,
     decode_review_header,
+    estimate_decoding_bytes,
 )
-from countersign.http.body_size import estimate_parsed_bytes, measure_unescaped_json_length
 from countersign.http.server import Connection
 
-MAX_BODIES_BYTES: Final = 128 * 1024 * 1024
+MAX_BODIES_BYTES: Final = 96 * 1024 * 1024
 """The memory for all bodies that are being received or answered.
 
 When it is used up, only bodies up to _SMALL_BODY_BYTES are answered.
@@ -34,7 +35,7 @@ When it is used up, only bodies up to _SMALL_BODY_BYTES are answered.
 _SMALL_BODY_BYTES: Final = 128 * 1024
 
 _Handler = Callable[[Request], Coroutine[Any, Any, Response]]
-AnswerUnreadable = Callable[[ReviewRequest, HTTPStatus], Response | None]
+AnswerUnreadable = Callable[[ReviewRequest, HTTPStatus], Awaitable[Response | None]]
 """Answers a review whose objects cannot be read.
 
 It receives the review's header and an HTTP error status. If it returns None, the API server gets
@@ -143,7 +144,7 @@ async def _call_within_limits(
         async with asyncio.timeout(limits.seconds):
             try:
                 body = await reader.read(memory)
-                memory.reserve(estimate_parsed_bytes(body))
+                memory.reserve(estimate_decoding_bytes(body))
                 return await call_endpoint(_ReceivedRequest(request, body))
             except InvalidReviewError as error:
                 if answer_unreadable is None or error.status not in _UNREADABLE:
@@ -151,7 +152,7 @@ async def _call_within_limits(
                 header = decode_review_header(reader.start)
                 if header is None:
                     raise
-                response = answer_unreadable(header, error.status)
+                response = await answer_unreadable(header, error.status)
                 if response is None:
                     raise
                 await reader.skip_rest()
@@ -194,10 +195,7 @@ class _MemoryReservation:
         self._bytes += size
         self._limits.reserved_bytes += size
         if self._bytes > MAX_BODIES_BYTES:
-            raise InvalidReviewError(
-                "The objects in this review have too many parts. Make the Kubernetes object smaller, then retry.",
-                HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
-            )
+            raise InvalidReviewError(TOO_MANY_PARTS, HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
         if self._bytes > _SMALL_BODY_BYTES and self._limits.reserved_bytes > MAX_BODIES_BYTES:
             raise InvalidReviewError(
                 "Too many large reviews at once: send this one again.",
@@ -206,6 +204,15 @@ class _MemoryReservation:
 
     def release(self) -> None:
         self._limits.reserved_bytes -= self._bytes
+
+
+def measure_unescaped_json_length(chunk: bytes) -> int:
+    """The length, with each six-character escape of a single byte counted as one character.
+
+    The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
+    object.
+    """
+    return len(chunk) - 5 * chunk.count(b"\\u00")
 
 
 class _BodyReader:

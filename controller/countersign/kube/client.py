@@ -28,7 +28,8 @@ from countersign.kube.api import (
     NotFoundError,
     parse_list_page,
 )
-from countersign.kube.document import JsonObject, get_string, parse_api_json
+from countersign.kube.decoder import parse_api_json
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.trust import allow_legacy_ca_certificates
 
 MAX_PAGE_OBJECTS: Final = 250

@@ -5,8 +5,8 @@ Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received
 """
 
 import json
-import re
 from collections.abc import Mapping, Sequence
+from functools import partial
 from json.encoder import encode_basestring_ascii
 from typing import Any, Final, Self, TypeAlias
 
@@ -25,14 +25,12 @@ Nobody can forge it, since the API server drops unknown keys from `metadata`.
 _EMPTY: Final[JsonObject] = {}
 # A check for `dict` is several times as fast as one for `Mapping`, and nearly always enough.
 _MAPPINGS: Final = (dict, Mapping)
-_MAX_API_DEPTH: Final = 200
-# Matches a whole JSON string or one bracket, so that brackets inside strings are not counted.
-_STRING_OR_BRACKET: Final = r'"(?>[^"\\]++|\\.)*+"|[{}\[\]]'
 
 
 class ExactNumber(float):
-    """A JSON number with a fraction or exponent, which keeps its original text."""
+    """A JSON number that is no `int`, which keeps its original text."""
 
+    __slots__ = ("text",)  # With a `__dict__`, each number would take four times the memory.
     text: str
 
     def __new__(cls, text: str) -> Self:
@@ -46,62 +44,25 @@ def parse_json(raw: bytes | bytearray | str) -> Any:
 
     Raises ValueError for invalid JSON, and also for JSON that is nested too deeply.
     """
+    parse = partial(
+        json.loads, raw, parse_float=ExactNumber, parse_constant=reject_nan_and_infinity
+    )
     try:
-        return json.loads(raw, parse_float=ExactNumber, parse_constant=reject_nan_and_infinity)
+        try:
+            return parse()
+        except json.JSONDecodeError:
+            raise
+        except ValueError:  # Python converts no integer of thousands of digits.
+            return parse(parse_int=_parse_long_integer)
     except RecursionError as error:
         raise ValueError("JSON is nested too deeply") from error
 
 
-def parse_api_json(raw: bytes | bytearray | str) -> Any:
-    """Parse an answer of the API server. Raises ValueError.
-
-    Kubernetes stores objects that are nested more deeply than Python can parse, copy or render, and
-    any agent can write one through `managedFields`. Their deepest parts become null, so that one
-    such object cannot break a whole list, watch or command.
-    """
+def _parse_long_integer(text: str) -> int | ExactNumber:
     try:
-        tree = parse_json(raw)
-        if not _is_too_deep(tree):
-            return tree
-    except ValueError as error:
-        if not isinstance(error.__cause__, RecursionError):
-            raise
-    return parse_json(cut_deep_values(raw if isinstance(raw, str) else raw.decode()))
-
-
-def _is_too_deep(tree: Any) -> bool:
-    """Whether parsed JSON has an object or list at the depth `_MAX_API_DEPTH`."""
-    level: list[Any] = [[tree]]
-    for _ in range(_MAX_API_DEPTH):
-        level = [
-            child
-            for parent in level
-            for child in (parent.values() if type(parent) is dict else parent)
-            if type(child) is dict or type(child) is list
-        ]
-        if not level:
-            return False
-    return True
-
-
-def cut_deep_values(text: str) -> str:
-    """The JSON text with `null` for each object or list at the depth `_MAX_API_DEPTH`."""
-    if text.count("{") + text.count("[") < _MAX_API_DEPTH:
-        return text
-    parts = []
-    start = 0
-    depth = 0
-    for token in re.finditer(_STRING_OR_BRACKET, text):
-        first = text[token.start()]
-        if first in "{[":
-            depth += 1
-            if depth == _MAX_API_DEPTH:
-                parts += [text[start : token.start()], "null"]
-        elif first in "}]":
-            if depth == _MAX_API_DEPTH:
-                start = token.end()
-            depth -= 1
-    return "".join([*parts, text[start:]])
+        return int(text)
+    except ValueError:
+        return ExactNumber(text)
 
 
 def render_canonical_json(value: Any) -> str:

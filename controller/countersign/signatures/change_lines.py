@@ -19,12 +19,17 @@ from countersign.kube.document import (
     get_string,
     render_canonical_json,
 )
+from countersign.kube.errors import MalformedObjectError
 from countersign.signatures.ssh_key import InvalidKeyError, parse_public_key
 
 MAX_LINES: Final = 20
 
 _MAX_LINE_LENGTH: Final = 240
 """Enough for a line of `spec.keys`: the longest name of a key, and two fingerprints with dates."""
+
+# Each field repeats its whole path, so the fields can be far larger than the object.
+_MAX_INDEX_BYTES: Final = 16 * 2**20
+_BYTES_PER_FIELD: Final = 400
 
 _LAST_APPLIED_ANNOTATIONS: Final = (
     "kubectl.kubernetes.io/last-applied-configuration",
@@ -55,9 +60,11 @@ def format_change_lines(old: JsonObject, new: JsonObject) -> tuple[str, ...]:
 
     The fields of the spec come first, and among them those that need only one line. So many labels,
     or a long list of names, cannot push a Reviewer's new key out of the diff.
+
+    Raises MalformedObjectError if an object has too many fields to compare.
     """
-    before = dict(_iter_leaf_fields(_select_displayed_fields(old)))
-    after = dict(_iter_leaf_fields(_select_displayed_fields(new)))
+    before = _index_displayed_fields(old)
+    after = _index_displayed_fields(new)
     lines: dict[_Path, Sequence[str]] = {}
     for path in before.keys() | after.keys():
         old_value = before.get(path, _ABSENT)
@@ -97,6 +104,19 @@ def _limit_line_count(lines: Sequence[str]) -> tuple[str, ...]:
     if len(lines) > MAX_LINES:
         listed.append(f"and {len(lines) - MAX_LINES} more lines")
     return tuple(listed)
+
+
+def _index_displayed_fields(obj: JsonObject) -> dict[_Path, Any]:
+    fields = {}
+    size = 0
+    for path, value in _iter_leaf_fields(_select_displayed_fields(obj)):
+        size += _BYTES_PER_FIELD + 2 * len(repr(path))
+        if size > _MAX_INDEX_BYTES:
+            raise MalformedObjectError(
+                "The object has too many fields to show to reviewers. Make it smaller, then retry."
+            )
+        fields[path] = value
+    return fields
 
 
 def _select_displayed_fields(obj: JsonObject) -> Json:

@@ -198,6 +198,23 @@ def deny_invalid_custom_resource(request: Request, evaluation: Evaluation) -> Ad
     return annotate_answer(request, evaluation.facts.snapshot, DenyVerdict(Reason.INVALID), answer)
 
 
+def deny_if_approval_is_impossible(
+    request: Request, evaluation: Evaluation
+) -> AdmissionAnswer | None:
+    """Deny a change that needs approval if decoding has altered one of its objects.
+
+    Different objects give the same altered reading, so no signature could name this one.
+    """
+    verdict = evaluation.verdict
+    needs_approval = isinstance(verdict, NeedsChangeRequest) or verdict.change_request is not None
+    if not (needs_approval and request.alterations):
+        return None
+    context = build_denial_context(request, evaluation.facts)
+    answer = denial.deny_unreadable_object(context, request.alterations[0])
+    logged = DenyVerdict(answer.reason, verdict.environments)
+    return annotate_answer(request, evaluation.facts.snapshot, logged, answer)
+
+
 def answer_after_error(admission: Admission, failure: AdmissionAnswer) -> AdmissionAnswer:
     """Deny with `failure`, but allow a revocation if the failure is ours."""
     if admission.request.is_revocation and failure.reason is Reason.UNABLE:

@@ -67,6 +67,7 @@ from countersign.webhook.denials import (
     answer_after_error,
     answer_denial,
     count_losses,
+    deny_if_approval_is_impossible,
     deny_invalid_custom_resource,
 )
 from countersign.webhook.dependencies import WebhookDependencies
@@ -291,6 +292,8 @@ class AdmissionPipeline:
     async def _build_answer(self, admission: Admission, evaluation: Evaluation) -> AdmissionAnswer:
         """Step 4. Decides again if another webhook call has just opened the change request."""
         for _ in range(_MAX_ATTEMPTS_TO_OPEN):
+            if denied := deny_if_approval_is_impossible(admission.request, evaluation):
+                return denied
             verdict = evaluation.verdict
             if isinstance(verdict, AllowVerdict):
                 return await answer_allow(admission, evaluation, verdict)

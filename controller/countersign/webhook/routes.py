@@ -24,12 +24,18 @@ from countersign.api.names import AGENT_RULES_PATH, HEARTBEAT, HEARTBEAT_RESPONS
 from countersign.decision import denial
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.http.admission_review import decode_admission_review, encode_admission_response
+from countersign.http.admission_review import (
+    TOO_MANY_PARTS,
+    InvalidReviewError,
+    decode_admission_review,
+    encode_admission_response,
+)
 from countersign.http.review_route import (
     EndpointCounters,
     HttpReply,
     create_admission_review_router,
 )
+from countersign.kube.decoder import Oddity
 from countersign.policies.label_webhook import PATH as LABEL
 from countersign.policies.objects import REVOCATION_PATH
 from countersign.presentation.printable import sanitize_line
@@ -117,6 +123,8 @@ def build_heartbeat_router(get_log_failure: Callable[[], str] = str) -> APIRoute
 async def _reply(
     service: ReviewService, metrics: EndpointMetrics, request: Request, *, rules: bool
 ) -> HttpReply:
+    if Oddity.TOO_MANY_VALUES in request.alterations:  # No rule can judge by the metadata alone.
+        raise InvalidReviewError(TOO_MANY_PARTS, HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
     try:
         deadline = time.monotonic() + DECISION_SECONDS
         answer = await service.answer_admission_request(request, deadline=deadline, rules=rules)

@@ -12,6 +12,7 @@ from typing import Final
 TARGETS: Final[Mapping[str, str]] = {
     "review": "an AdmissionReview, through the whole service",
     "access": "a SubjectAccessReview, through the authorizer",
+    "stored": "any bytes as a stored object, through parsing, copying and rendering",
 }
 
 

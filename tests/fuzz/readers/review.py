@@ -89,7 +89,7 @@ def one(data: bytes) -> str:
         raise Finding(f"the answer is to another review: {told}")
     if answer.reason is Reason.UNABLE and EXCUSE not in answer.message:
         raise Finding(f"unable for no reason: {answer.message}")
-    if answer.allowed and not _may(json.loads(data)["request"], answer):
+    if answer.allowed and not _may(json.loads(data.decode(errors="replace"))["request"], answer):
         raise Finding(f"allowed: {answer.reason} {answer.log_fields}")
     return f"{'allowed' if answer.allowed else 'held'} {answer.reason} {request.operation} {request.resource}"
 

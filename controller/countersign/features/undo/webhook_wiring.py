@@ -6,6 +6,7 @@ from http import HTTPStatus
 from fastapi import Request, Response
 
 from countersign.api.history import get_history_namespace
+from countersign.decision.request import Request as ReviewRequest
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.features.undo.history.always import AlwaysRecorder
 from countersign.features.undo.history.copy_rule import CopyRule
@@ -73,15 +74,21 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         counter,
         crd_objects=crd_objects,
     )
-    always_router = create_admission_review_router()
+
+    async def record_and_allow(review: ReviewRequest) -> Response:
+        await always.record(review)
+        allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
+        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, allow))
+
+    # If there is no memory for the object, its header is enough to record the loss.
+    always_router = create_admission_review_router(
+        answer_unreadable=lambda header, _status: record_and_allow(header)
+    )
 
     @always_router.post(ALWAYS_PATH)
     @always_router.post(ALWAYS_CLUSTER_PATH)
     async def record_deletion(request: Request) -> Response:
-        review = decode_admission_review(await request.body())
-        await always.record(review)
-        allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
-        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, allow))
+        return await record_and_allow(decode_admission_review(await request.body()))
 
     async def drain() -> None:
         await writer.drain()

@@ -25,6 +25,7 @@ _GROUPS = {
     **dict.fromkeys(("controllerrevisions", "deployments", "replicasets"), "apps"),
     "jobs": "batch",
     "kustomizations": "kustomize.toolkit.fluxcd.io",
+    "roles": "rbac.authorization.k8s.io",
     "things": "example.com",
 }
 
@@ -77,30 +78,34 @@ class HistoryHarness:
         `new`. `more` adds or replaces fields of the request.
         """
         self.world.now += timedelta(seconds=1)
-        group = _GROUPS.get(plural, "")
-        request = {
-            "uid": "1",
-            "operation": operation,
-            "namespace": "payments",
-            "userInfo": {"username": by},
-            "oldObject": old,
-            "object": new,
-            **more,
-        }
-        request["resource"] = {"group": group, "version": "v1", "resource": plural}
+        body = self.render_review(operation, plural, old, new, by, **more)
 
         async def post():
-            review = {
-                "apiVersion": "admission.k8s.io/v1",
-                "kind": "AdmissionReview",
-                "request": request,
-            }
-            body = render_canonical_json(review).encode()
             reply = await self.endpoint.answer_review(decode_admission_review(body))
             await self.drain()
             return parse_json(reply.body)["response"]
 
         return asyncio.run(post())
+
+    @staticmethod
+    def render_review(operation, plural, old, new, by, **more):
+        """An object that is given as bytes is sent unchanged."""
+        request = {
+            "uid": "1",
+            "operation": operation,
+            "namespace": "payments",
+            "userInfo": {"username": by},
+            **more,
+            "resource": {"group": _GROUPS.get(plural, ""), "version": "v1", "resource": plural},
+        }
+        objects = [
+            each if isinstance(each, bytes) else render_canonical_json(each).encode()
+            for each in (new, old)
+        ]
+        return (
+            b'{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview",'
+            b'"request":%s,"object":%s,"oldObject":%s}}'
+        ) % (render_canonical_json(request).encode()[:-1], *objects)
 
     def create(self, name="settings", plural="configmaps", *, by="", **parts):
         made = self.world.create(plural, name, namespace="payments", **parts)

@@ -115,8 +115,8 @@ def test_write_is_denied_if_copying_it_raises(harness, monkeypatch):
     monkeypatch.setattr("countersign.features.undo.history.drafts.pack_body", fail)
     harness.create(data={"a": "1"})
     assert "failed to copy" in get_denial(harness.delete())
-    with pytest.raises(RecursionError):
-        harness.delete(by="erin")
+    assert "cannot be undone" in harness.delete(by="erin")["warnings"][0]
+    assert [change.entry.lost for change in harness.changes()] == ["copying it failed"]
 
 
 @pytest.mark.parametrize("plural", ["configmaps", "secrets", "serviceaccounts", "things"])

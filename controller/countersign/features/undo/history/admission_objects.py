@@ -171,6 +171,5 @@ def _summarize_object(kind: str, document: JsonObject) -> _WatchedObject:
     )
     if not is_ours:
         whole = {**document, "apiVersion": API, "kind": kind}  # The items of a list lack these.
-        with suppress(RecursionError):
-            compressed = zlib.compress(render_canonical_json(whole).encode())
+        compressed = zlib.compress(render_canonical_json(whole).encode())
     return _WatchedObject(created, compressed)

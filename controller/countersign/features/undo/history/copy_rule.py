@@ -25,6 +25,7 @@ from countersign.features.undo.history.destruction import (
 )
 from countersign.features.undo.history.drafts import TOO_LARGE, Draft
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.object_limits import LIMITS
 from countersign.features.undo.history.shares import FullShares
 from countersign.kube.api import ApiError
 from countersign.webhook.annotations import annotate_answer
@@ -52,6 +53,7 @@ REASONS: Final = (
     _NOT_RECORDED_AFTERWARDS,
     _SHARE_FULL,
     _UNWRITABLE,
+    *LIMITS,
 )
 """The manual lists these."""
 
@@ -79,7 +81,7 @@ class CopyRule:
 
     def covers(self, request: Request, snapshot: Snapshot) -> bool:
         """Whether the rule holds for this requester and place. This needs neither object."""
-        if request.operation in (Operation.CREATE, Operation.CONNECT):
+        if request.operation is Operation.CONNECT:
             return False
         if request.kind == SECRETS and not self._with_secrets:
             return False
@@ -119,6 +121,8 @@ class CopyRule:
             return deny_without_copy(request, snapshot, _NOT_RECORDED_AFTERWARDS)
         if draft.entry.lost == TOO_LARGE:
             return deny_without_copy(request, snapshot, TOO_LARGE_TO_COPY)
+        if draft.entry.lost:
+            return deny_without_copy(request, snapshot, COPY_FAILED)
         if await self._shares.is_full(draft.entry.author):
             return deny_without_copy(request, snapshot, _SHARE_FULL)
         if request.dry_run:

@@ -12,7 +12,11 @@ from countersign.api.types import ProtectedEnvironment
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.entry import WHOLE_OBJECT, ObjectLocation
-from countersign.features.undo.history.fields import compute_digest, diff_fields
+from countersign.features.undo.history.fields import (
+    TooManyChangesError,
+    compute_digest,
+    diff_fields,
+)
 from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.document import JsonObject, get_string
 from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
@@ -48,13 +52,18 @@ def identify_destroyed_part(request: Request) -> str:
     """Identify what a write destroys, or return "" if it destroys nothing.
 
     For a deletion, the result is `WHOLE_OBJECT`. For an update, it is a digest of the paths of the
-    values that it changes or removes.
+    values that it changes or removes. An update that cannot be compared may destroy anything.
     """
     if request.operation is Operation.DELETE:
         return WHOLE_OBJECT
     if request.operation is not Operation.UPDATE:
         return ""
-    fields = diff_fields(request.old_object or {}, request.object or {}, omit_new_values=True)
+    if request.alterations:
+        return WHOLE_OBJECT
+    try:
+        fields = diff_fields(request.old_object or {}, request.object or {}, omit_new_values=True)
+    except (TooManyChangesError, RecursionError):
+        return WHOLE_OBJECT
     paths = sorted(_name_steps(field) for field in fields if _destroys_value(field))
     return compute_digest(paths)[:_DIGEST_LENGTH] if paths else ""
 

@@ -21,6 +21,7 @@ from countersign.features.undo.history.copy_rule import (
     deny_without_copy,
 )
 from countersign.features.undo.history.follow_up import FollowUpDenier
+from countersign.features.undo.history.object_limits import find_exceeded_limit
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.routing import is_left_to_decision
 from countersign.features.undo.history.webhook_configuration import (
@@ -74,19 +75,26 @@ class HistoryEndpoint:
                 HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         except Exception:
-            # An agent may have written the object so that copying fails, such as by deep nesting.
+            # An agent may have written the object so that copying fails.
             if reply := self._deny_if_copy_is_owed(request, COPY_FAILED):
                 _log.exception("review %s: copying failed, so it was denied", request.uid)
                 return reply
             raise
         return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, answer))
 
-    def answer_unreadable_review(self, header: Request, status: HTTPStatus) -> HttpReply | None:
-        """Deny an agent's write whose objects are too large or too deep to parse."""
-        is_busy = status is HTTPStatus.TOO_MANY_REQUESTS
-        return self._deny_if_copy_is_owed(
-            header, TOO_BUSY_TO_COPY if is_busy else TOO_LARGE_TO_COPY
-        )
+    async def answer_unreadable_review(
+        self, header: Request, status: HTTPStatus
+    ) -> HttpReply | None:
+        """Answer a review for which there is no memory, now or ever.
+
+        A deletion that never fits is answered like any other without a copy, so that its loss is
+        recorded. Otherwise an agent's write is denied.
+        """
+        if status is HTTPStatus.TOO_MANY_REQUESTS:
+            return self._deny_if_copy_is_owed(header, TOO_BUSY_TO_COPY)
+        if denial := self._deny_if_copy_is_owed(header, TOO_LARGE_TO_COPY):
+            return denial
+        return await self.answer_review(header) if header.target_uid else None
 
     async def _answer(self, request: Request) -> AdmissionAnswer:
         started = self._dependencies.clock.monotonic()
@@ -97,6 +105,8 @@ class HistoryEndpoint:
         if request.subresource == "eviction":  # An Eviction does not contain the pod.
             return _ALLOW
         snapshot = self._dependencies.state.snapshot()
+        if self._rule.covers(request, snapshot) and (limit := find_exceeded_limit(request)):
+            return self._log_denial(request, deny_without_copy(request, snapshot, limit), started)
         if is_left_to_decision(request, snapshot, self._settings.profile):
             return _ALLOW
         answer = await self._recorder.record_or_deny(request, _ALLOW)

@@ -72,6 +72,8 @@ A plugin that does not know the header's key `clusterCopy` would restore such a 
 and without asking. It does not find the body (CLUSTER_COPY_KEY), and prints this reason. An
 operator that does not know the key still counts the entry, and deletes it on expiry.
 """
+NAME_TOO_LONG: Final = "its name is too long"
+"""Stored as `lost` if the header has only the start of the object's name."""
 UNKNOWN_USER: Final = ""
 """The `username` of a deletion that admission never sees, such as a webhook configuration's."""
 OBJECTS_UNREADABLE, OBJECTS_TOO_MANY, OBJECTS_TOO_SLOW = "unreadable", "too-many", "too-slow"

@@ -138,6 +138,8 @@ def _select_persisted_changes_of_one_uid(
 def _list_attempts(changes: Sequence[RecordedChange], operation: str) -> list[RecordedChange]:
     """Return the changes with this operation, sorted by the resourceVersion they are based on."""
     attempts = [change for change in changes if change.entry.operation == operation]
+    if operation == DELETE:  # Of two entries for one attempt, the one with a copy counts.
+        attempts.sort(key=lambda change: not change.entry.lost)
     return sorted(attempts, key=_get_base_resource_version)
 
 

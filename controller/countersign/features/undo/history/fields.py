@@ -42,6 +42,13 @@ _DROPPED_WHEN_EMPTY: Final = (
 # The maximum length of a field's new value in a history entry, in characters. A longer one could
 # leave no space for the old value.
 _MAX_NEW_VALUE_LENGTH: Final = 8192
+# Each field repeats its whole path, so a diff can be thousands of times as large as the objects.
+_MAX_DIFF_BYTES: Final = 8 * 2**20
+_BYTES_PER_FIELD: Final = 400
+
+
+class TooManyChangesError(ValueError):
+    """The list of changed fields would take too much memory."""
 
 
 class FieldState(Enum):
@@ -95,12 +102,16 @@ def _replace_nulls(value: object) -> object:
 def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = False) -> list[Json]:
     """List the fields that differ between two versions of an object.
 
-    With `omit_new_values`, leave out the new values.
+    With `omit_new_values`, leave out the new values. Raises TooManyChangesError.
     """
     found = []
+    size = 0
     for path, before, after in _walk_differences(
         (), select_client_written_fields(old), select_client_written_fields(new)
     ):
+        size += _BYTES_PER_FIELD + len(repr(path))
+        if size > _MAX_DIFF_BYTES:
+            raise TooManyChangesError("too many fields differ")
         field: Json = {"path": list(path)} | ({} if before is _ABSENT else {"old": before})
         if after is not _ABSENT:
             field |= {"became": compute_digest(after)} | (

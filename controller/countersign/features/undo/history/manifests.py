@@ -9,9 +9,11 @@ from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import is_countersign_metadata_key
 from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
 from countersign.kube.document import (
+    ALTERED,
     Json,
     JsonObject,
     copy_json,
+    get_alteration,
     get_list,
     get_mapping,
     get_string,
@@ -56,6 +58,8 @@ def build_restore_manifest(place: ObjectLocation, document: JsonObject) -> Json:
         **({"namespace": place.namespace} if place.namespace else {}),
         **_copy_labels_and_annotations(document),
     }
+    if alteration := get_alteration(document):
+        made["metadata"][ALTERED] = alteration  # This keeps the plugin from writing it.
     if place.qualified_resource == "namespaces":
         made.pop("spec", None)
     elif (

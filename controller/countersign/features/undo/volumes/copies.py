@@ -17,6 +17,7 @@ from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.kube.document import (
     Json,
     JsonObject,
+    get_alteration,
     get_list,
     get_mapping,
     get_name,
@@ -62,6 +63,8 @@ def copy_namespace(namespace: JsonObject) -> Copy:
 
 def copy_claim(claim: JsonObject) -> Copy:
     parts = {**get_mapping(claim, "metadata"), "spec": get_mapping(claim, "spec")}
+    if get_alteration(claim):
+        parts["omitted"] = ["all fields"]
     content = select_content(parts, is_claim=True)
     return Copy(
         get_namespace(claim), get_name(claim), get_uid(claim), content, is_ephemeral_pvc(claim)

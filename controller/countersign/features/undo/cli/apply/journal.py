@@ -36,7 +36,15 @@ from countersign.features.undo.history.storage import (
     generate_entry_name,
 )
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import Json, JsonObject, get_mapping, get_name, get_string, get_uid
+from countersign.kube.document import (
+    Json,
+    JsonObject,
+    get_alteration,
+    get_mapping,
+    get_name,
+    get_string,
+    get_uid,
+)
 
 _MIN_RETENTION: Final = timedelta(days=1)
 PlannedWrite = tuple[UndoStep, str, JsonObject]
@@ -89,7 +97,10 @@ class UndoJournal:
         entries = []
         failed = set()
         for step, operation, new in writes:
-            if body := build_history_entry_body(operation, step.place, step.live, new):
+            if alteration := get_alteration(step.live):
+                failed.add(step.place)
+                self.fault = alteration
+            elif body := build_history_entry_body(operation, step.place, step.live, new):
                 packed = compress_body(body)
                 if len(packed) > MAX_BODY_BYTES:
                     failed.add(step.place)
