@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.kube.document import get_uid
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._agents import ACCOUNT, register
@@ -12,7 +11,7 @@ from tests.features.undo.cli._deletions import delete_namespace
 from tests.features.undo.cli._history import RBAC, build, build_binding
 from tests.features.undo.cli._released import Cluster
 from tests.features.undo.history._recorded import COLLECTOR
-from tests.support.objects import HOUR, KIRO, NOW
+from tests.support.objects import HOUR, NOW
 
 ACCOUNTS = {"kind": "Group", "name": "system:serviceaccounts:agents"}
 TEAM = {"kind": "Group", "name": "team"}
@@ -58,17 +57,9 @@ def test_approved_binding_needs_consent_only_for_a_removed_agent(
 
 
 @pytest.mark.parametrize("deleted", ["RoleBinding", "Role"])
-@pytest.mark.parametrize(
-    ("account", "creator", "writer", "is_named"),
-    [
-        ("ci", KIRO, "", True),
-        ("ci", "", KIRO, True),
-        ("ci", "person:erin", "", False),
-        ("default", KIRO, "", False),
-    ],
-)
-def test_second_question_names_the_agents_workload_that_would_become_privileged(
-    shop, deleted, account, creator, writer, is_named
+@pytest.mark.parametrize(("account", "is_named"), [("ci", True), ("default", False)])
+def test_second_question_names_the_workload_that_would_become_privileged(
+    shop, deleted, account, is_named
 ):
     reference = {"apiGroup": RBAC, "kind": "Role", "name": "ci"}
     grants = {
@@ -77,10 +68,9 @@ def test_second_question_names_the_agents_workload_that_would_become_privileged(
     }
     shop.delete(grants[deleted])
     pod = {"template": {"spec": {"serviceAccountName": account}}}
-    metadata = {"annotations": {ANNOTATION_CREATED_BY: creator}}
-    shop.create(build("Deployment", "helper", metadata=metadata, spec=pod), writer)
+    shop.create(build("Deployment", "helper", spec=pod))
     assert shop.undo(answers=["y", "y"]) == 0
-    assert ("with it Deployment shop/helper" in shop.shown) == is_named
+    assert ("Deployment shop/helper" in shop.shown) == is_named
 
 
 def add_previous_tenants_disk(shop, namespace):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.api.names import ANNOTATION_CREATED_BY
+from countersign.kube.document import ALTERED
 from tests.features.undo.cli._deletions import delete_namespace
 from tests.features.undo.cli._history import FORBIDDEN, build, build_binding, refer_to
 from tests.support.objects import KIRO
@@ -12,7 +12,7 @@ DELETES = {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["delet
 ROLE = build("Role", "ci", rules=[DELETES])
 BINDING = build("RoleBinding", "ci", roleRef={"kind": "Role", "name": "ci"}, subjects=[CI])
 POD = {"serviceAccountName": "ci"}
-BY_KIRO = {"annotations": {ANNOTATION_CREATED_BY: KIRO}}
+NAMED = "  Pod shop/sleeper (ServiceAccount ci)"
 MODES = [
     {"answers": ["y", "y"]},
     {"dry_run": True},
@@ -26,8 +26,10 @@ def revoke(shop):
     shop.delete(shop.create(BINDING))
 
 
-def controlled_by(owner):
-    return {"ownerReferences": [refer_to(owner) | {"controller": True}]}
+def bind_cluster_role(name, subject=CI, namespace="shop"):
+    kind = "RoleBinding" if namespace else "ClusterRoleBinding"
+    reference = {"kind": "ClusterRole", "name": name}
+    return build(kind, name, namespace, roleRef=reference, subjects=[subject])
 
 
 @pytest.mark.parametrize("mode", MODES, ids=str)
@@ -38,7 +40,7 @@ def test_every_mode_shows_the_deleter_the_grant_and_the_workload(shop, mode):
     assert "RoleBinding shop/ci grants ci to system:serviceaccount:shop:ci" in shop.shown
     assert "Role shop/ci allows delete on deployments in apps" in shop.shown
     assert shop.shown.count(f"Because it grants permissions (deleted by {KIRO}):") == 1
-    assert "with it Pod shop/sleeper" in shop.shown
+    assert NAMED in shop.shown
 
 
 def test_deleter_of_a_namespace_is_named_for_its_contents(shop):
@@ -64,30 +66,86 @@ def test_undo_says_which_facts_it_cannot_read_and_goes_on(shop, kind, error):
     assert "Warning: undo cannot tell " in shop.shown
 
 
-@pytest.mark.parametrize("kind", ["Pod", "Job", "Deployment"])
-@pytest.mark.parametrize("is_recorded", [True, False])
-def test_agents_workload_is_named_whatever_controller_it_claims(shop, kind, is_recorded):
+def test_every_pod_is_named_whoever_made_it_and_however_many_there_are(shop):
     revoke(shop)
-    metadata = controlled_by(shop.create(build("ConfigMap", "any")))
-    spec = POD if kind == "Pod" else {"template": {"spec": POD}}
-    if is_recorded:
-        shop.create(build(kind, "sleeper", metadata=metadata, spec=spec), KIRO)
-    else:
-        shop.create(build(kind, "sleeper", metadata=metadata | BY_KIRO, spec=spec))
+    owner = shop.create(build("Deployment", "web", spec={"template": {"spec": POD}}))
+    metadata = {"ownerReferences": [refer_to(owner) | {"controller": True}]}
+    for number in range(600):
+        shop.create(build("Pod", f"web-{number}", metadata=metadata, spec=POD))
+    shop.create(build("Pod", "other", spec={}))
     shop.undo(dry_run=True)
-    assert "shop/sleeper, which the agent" in shop.shown
+    assert shop.shown.count("(ServiceAccount ci)") == 601
+    assert "shop/other" not in shop.shown
+
+
+def test_pod_whose_spec_cannot_be_read_is_named(shop):
+    revoke(shop)
+    shop.create(build("Pod", "odd", metadata={ALTERED: "it is nested too deeply"}))
+    shop.undo(dry_run=True)
+    assert "Pod shop/odd (its ServiceAccount cannot be read)" in shop.shown
+
+
+@pytest.mark.parametrize("is_bound", [True, False])
+def test_restored_service_account_gives_its_pods_what_is_still_bound_to_it(shop, is_bound):
+    shop.create(ROLE)
+    if is_bound:
+        shop.create(BINDING)
+    shop.delete(shop.create(build("ServiceAccount", "ci")))
+    shop.create(build("Pod", "sleeper", spec=POD))
+    shop.undo(dry_run=True)
+    assert (NAMED in shop.shown) == is_bound
+
+
+@pytest.mark.parametrize("group", ["system:serviceaccounts:shop", "system:authenticated"])
+def test_cluster_role_binding_to_a_group_names_the_pods_of_its_members(shop, group):
+    shop.create(build("ClusterRole", "deleter", "", rules=[DELETES]))
+    shop.delete(shop.create(bind_cluster_role("deleter", {"kind": "Group", "name": group}, "")))
+    shop.create(build("Pod", "sleeper", spec=POD))
+    shop.undo(dry_run=True)
+    assert NAMED in shop.shown
 
 
 @pytest.mark.parametrize(
-    ("account", "writer", "is_named"), [("ci", "", False), ("ci", KIRO, True), ("other", "", True)]
+    ("namespace", "verb", "is_named"),
+    [("bank", "delete", True), ("bank", "get", False), ("shop", "delete", False)],
 )
-def test_only_a_controllers_copy_of_a_named_workload_is_left_out(shop, account, writer, is_named):
-    revoke(shop)
-    spec = {"template": {"spec": {"serviceAccountName": account}}}
-    owner = shop.create(build("Deployment", "web", spec=spec), KIRO)
-    shop.create(build("Pod", "web-1", metadata=controlled_by(owner) | BY_KIRO, spec=POD), writer)
+def test_privileged_pod_is_named_if_it_gains_more(shop, namespace, verb, is_named):
+    shop.add_namespace("bank")
+    shop.create(ROLE)
+    shop.create(BINDING)
+    shop.create(build("ClusterRole", "more", "", rules=[DELETES | {"verbs": [verb]}]))
+    shop.delete(shop.create(bind_cluster_role("more", namespace=namespace)))
+    shop.create(build("Pod", "sleeper", spec=POD))
     shop.undo(dry_run=True)
-    assert ("with it Pod shop/web-1" in shop.shown) == is_named
+    assert (NAMED in shop.shown) == is_named
+
+
+def test_part_of_an_aggregated_role_names_the_pods_that_hold_the_whole(shop):
+    labels = {"part-of": "whole"}
+    selectors = {"clusterRoleSelectors": [{"matchLabels": labels}]}
+    shop.create(build("ClusterRole", "whole", "", aggregationRule=selectors))
+    shop.create(bind_cluster_role("whole"))
+    part = build("ClusterRole", "part", "", metadata={"labels": labels}, rules=[DELETES])
+    shop.delete(shop.create(part))
+    shop.create(build("Pod", "sleeper", spec=POD))
+    shop.undo(dry_run=True)
+    assert NAMED in shop.shown
+
+
+@pytest.mark.parametrize(
+    ("deleters", "named"),
+    [
+        ([KIRO, "erin"], f"{KIRO}, and later by erin"),
+        ([KIRO, "erin", KIRO], f"erin, and later by {KIRO}"),
+        ([KIRO, "erin", "dan"], f"{KIRO}, and later by erin, and later by dan"),
+        (["erin", KIRO], KIRO),
+    ],
+)
+def test_everybody_who_has_deleted_the_binding_since_is_named(shop, deleters, named):
+    for deleter in deleters:
+        shop.delete(shop.create(BINDING), deleter)
+    shop.undo(dry_run=True)
+    assert f"(deleted by {named}):" in shop.shown
 
 
 def test_agents_binding_is_restored_although_rbac_hides_the_agents(shop):

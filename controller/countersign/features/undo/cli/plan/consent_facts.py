@@ -1,7 +1,7 @@
 """Says of each privileged object who deleted it, and what it grants."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -10,8 +10,10 @@ from countersign.features.undo.cli.plan.belonging import map_roots
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.cascades import name_requester
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.cli.read.history import build_scope
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.document import get_uid
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.printable import sanitize_line
 from countersign.rbac import objects
@@ -22,17 +24,20 @@ _MAX_RULES: Final = 5
 
 def describe_privileged_steps(plan: Plan, reasons: Mapping[ObjectLocation, str]) -> Iterator[str]:
     """Yields a heading for each reason and requester, and an indented line for each object."""
-    roots = map_roots(step.deletions[-1].entry for step in plan.steps if step.deletions)
+    entries = plan.history.list_entries(build_scope(place.effective_namespace for place in reasons))
+    roots = map_roots(entries)
+    roots |= map_roots(step.deletions[-1].entry for step in plan.steps if step.deletions)
+    deletions = defaultdict(list)
+    for entry in entries:
+        if entry.operation == DELETE:
+            deletions[entry.place.key].append(entry)
     groups = defaultdict(list)
     for step in plan.steps:
         if step.place not in reasons:
             continue
         heading = f"Because {reasons[step.place]}"
         if step.deletions:
-            deletion = step.deletions[-1].entry
-            if not deletion.author:  # Kubernetes has deleted it with its owner or namespace.
-                deletion = roots.get(deletion.uid, deletion)
-            heading += f" (deleted by {name_requester(deletion)})"
+            heading += f" (deleted by {_name_deleters(step, deletions[step.place.key], roots)})"
         elif step.changes:
             heading += f" (changed by {name_requester(step.changes[-1].entry)})"
         line = plan.names.describe(step.place)
@@ -43,6 +48,25 @@ def describe_privileged_steps(plan: Plan, reasons: Mapping[ObjectLocation, str])
     for heading, lines in groups.items():
         yield f"{sanitize_line(heading)}:"
         yield from lines
+
+
+def _name_deleters(
+    step: UndoStep, recorded: Sequence[HistoryEntry], roots: Mapping[str, HistoryEntry]
+) -> str:
+    """Names all who have deleted an object of this name since the step's first deletion.
+
+    One of them may have revoked it on purpose. The latest alone would not do, since an agent could
+    create and delete the object once more.
+    """
+    selected = [change.entry for change in step.deletions]
+    since = min(entry.at for entry in selected)
+    later = [entry for entry in recorded if entry.at > since and entry.uid != get_uid(step.live)]
+    latest_first = []
+    for entry in sorted([*selected, *later], key=lambda entry: entry.at, reverse=True):
+        # Without an author, Kubernetes has deleted it with its owner or namespace.
+        cause = entry if entry.author else roots.get(entry.uid, entry)
+        latest_first.append(name_requester(cause))
+    return ", and later by ".join(reversed(dict.fromkeys(latest_first)))
 
 
 def _describe_grant(step: UndoStep) -> str:

@@ -1,14 +1,15 @@
 """Judges the roles and bindings that `undo` writes by who would hold them today.
 
 A binding that was harmless when it was deleted may not be so now. Its agent may have been removed,
-or an agent may have started a workload under its ServiceAccount.
+or an agent may have started or changed a pod under its ServiceAccount. Nothing tells reliably whose
+code a pod runs, so `undo` names them all.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX, RBAC
+from countersign.api.names import RBAC
 from countersign.api.types import SubjectKind
 from countersign.cli.agent_setup import AGENT_ROLE
 from countersign.cli.kubectl import KubectlError
@@ -28,17 +29,17 @@ from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import (
     JsonObject,
+    get_alteration,
     get_name,
     get_namespace,
-    get_owner_uids,
     get_string,
-    get_uid,
 )
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_line
 from countersign.rbac import objects
 from countersign.rbac.assess import build_service_account_groups
 from countersign.rbac.evaluate import ANY, Binding, RoleRef
+from countersign.rbac.privileged_accounts import NamespacedName, PrivilegedAccounts
 
 _AGENT_ROLES: Final = frozenset(
     RoleRef("", AGENT_ROLE + suffix) for suffix in ("", "-builtin", "-secrets")
@@ -49,9 +50,7 @@ _WORKLOADS: Final = {
     "apps": ("daemonsets", "deployments", "replicasets", "statefulsets"),
     "batch": ("cronjobs", "jobs"),
 }
-_CANNOT_TELL: Final = (
-    "Warning: undo cannot tell whether these roles and bindings make an agent's workload privileged"
-)
+_CANNOT_TELL: Final = "Warning: undo cannot tell which pods would gain privileged permissions"
 
 
 class GrantChecker:
@@ -69,6 +68,12 @@ class GrantChecker:
             if step.place.group == RBAC and step.place.resource in objects.COLLECTIONS
             if step.action is not UndoAction.DELETE
         ]
+        self._restored_accounts = {
+            (step.place.namespace, step.place.name)
+            for step in steps
+            if step.place.qualified_resource == "serviceaccounts"
+            if step.action is UndoAction.RESTORE
+        }
         self._entries_by_namespace: dict[str, list[HistoryEntry]] = {}
 
     def find_bindings_of_removed_agents(self) -> dict[ObjectLocation, str]:
@@ -120,11 +125,11 @@ class GrantChecker:
         return isinstance(self._access.snapshot.directory.identify_user(user), Agent)
 
     def describe_privileged_workloads(self) -> Iterator[str]:
-        """Names the agents' workloads whose ServiceAccounts the steps would make privileged.
+        """Names every pod and workload to which the steps would give privileged permissions.
 
         No step depends on the answer, so a failed read yields a warning.
         """
-        if not self._steps:
+        if not (self._steps or self._restored_accounts):
             return
         try:
             if self._access.is_readable:
@@ -135,47 +140,39 @@ class GrantChecker:
             yield f"{_CANNOT_TELL}: {error}"
 
     def _describe_gains(self) -> Iterator[str]:
+        writes = {step.place: step.wanted for step in self._steps}
         try:
-            writes = {step.place: step.wanted for step in self._steps}
             after = self._access.find_privileged_accounts_after(writes)
+            accounts = self._access.find_accounts_with_new_rules(writes, after)
         except MALFORMED_DATA_ERRORS:
-            yield f"{_CANNOT_TELL}: one of them is malformed."
+            yield f"{_CANNOT_TELL}: a role or binding is malformed."
             return
-        before = self._access.privileged_accounts
-        namespaces = {namespace for namespace, _ in after.accounts - before.accounts}
+        accounts |= after.accounts - self._access.privileged_accounts.accounts
+        # A binding outlasts its ServiceAccount, and applies to pods again once that is back.
+        accounts |= {
+            account for account in self._restored_accounts if after.is_privileged(*account)
+        }
+        gaining = PrivilegedAccounts(accounts=frozenset(accounts))
+        namespaces = {namespace for namespace, _ in accounts}
         if ANY in namespaces:
             namespaces = {""}
+        lines = []
+        warnings = []
         for namespace in sorted(namespaces):
             workloads, unreadable = _list_workloads(self._context, namespace)
-            gaining = {}
-            for place, workload in workloads.items():
-                account = (place.namespace, _get_account(workload))
-                if after.is_privileged(*account) and not before.is_privileged(*account):
-                    gaining[place] = workload
-            for place, agent in self._find_agents_of(gaining, namespace).items():
-                yield f"This undo makes the ServiceAccount {_get_account(gaining[place])} privileged, and with it {place.display_name}, which the agent {agent} created or changed. Check that workload, or delete it."
+            for place, account in workloads.items():
+                if account is None:
+                    lines.append(f"  {place.display_name} (its ServiceAccount cannot be read)")
+                elif gaining.is_privileged(*account) and after.is_privileged(*account):
+                    lines.append(f"  {place.display_name} (ServiceAccount {account[1]})")
             if unreadable:
-                yield f"{_CANNOT_TELL}: it could not list {', '.join(unreadable)} in {namespace or 'all namespaces'}."
-
-    def _find_agents_of(
-        self, workloads: Mapping[ObjectLocation, JsonObject], namespace: str
-    ) -> dict[ObjectLocation, str]:
-        """Returns the agent that wrote each workload, if any. The namespace "" means all.
-
-        An agent can give its workload any owner. So an owner hides only what has a copied
-        annotation, such as a ReplicaSet, and only if that owner is in the result itself.
-        """
-        writers = {entry.uid: entry.username for entry in self._list_entries_by_agents(namespace)}
-        recorded = writers.keys() & map(get_uid, workloads.values())
-        agents = {}
-        for place, workload in workloads.items():
-            creator = get_string(workload, "metadata", "annotations", ANNOTATION_CREATED_BY)
-            is_by_agent = creator and not creator.startswith(PERSON_PREFIX)
-            if get_uid(workload) in recorded:
-                agents[place] = writers[get_uid(workload)]
-            elif is_by_agent and recorded.isdisjoint(get_owner_uids(workload)):
-                agents[place] = creator
-        return agents
+                warnings.append(
+                    f"{_CANNOT_TELL}: it could not list {', '.join(unreadable)} in {namespace or 'all namespaces'}."
+                )
+        if lines:
+            yield "This undo gives privileged permissions to these pods and workloads. An agent may have created or changed any of them, so check what they run, or delete them:"
+        yield from lines
+        yield from warnings
 
     def _list_entries_by_agents(self, namespace: str) -> list[HistoryEntry]:
         """The namespace "" means all, since a ClusterRoleBinding applies everywhere."""
@@ -190,8 +187,8 @@ class GrantChecker:
 
 def _list_workloads(
     context: Context, namespace: str
-) -> tuple[dict[ObjectLocation, JsonObject], list[str]]:
-    """Returns the workloads, and the resources that could not be listed."""
+) -> tuple[dict[ObjectLocation, NamespacedName | None], list[str]]:
+    """Returns each workload's ServiceAccount if known, and the resources that cannot be listed."""
     workloads = {}
     unreadable = []
     for group, resources in _WORKLOADS.items():
@@ -202,14 +199,17 @@ def _list_workloads(
                     place = kind._replace(
                         namespace=get_namespace(workload), name=get_name(workload)
                     )
-                    workloads[place] = workload
+                    workloads[place] = _get_account(workload)
             except KubectlError:
                 unreadable.append(resource)
     return workloads, unreadable
 
 
-def _get_account(workload: JsonObject) -> str:
-    return get_string(get_pod_spec(workload), "serviceAccountName") or "default"
+def _get_account(workload: JsonObject) -> NamespacedName | None:
+    name = get_string(get_pod_spec(workload), "serviceAccountName")
+    if get_alteration(workload) and not name:
+        return None
+    return get_namespace(workload), name or "default"
 
 
 def build_user(username: str) -> UserInfo:

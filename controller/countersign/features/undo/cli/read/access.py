@@ -1,5 +1,6 @@
 """Reads who is an agent today, and who may do what. Everything here raises KubectlError."""
 
+from collections import defaultdict
 from collections.abc import Mapping
 from functools import cached_property, partial
 from typing import Final
@@ -12,9 +13,13 @@ from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_name, get_namespace
 from countersign.rbac import objects
+from countersign.rbac.aggregation import list_parts
+from countersign.rbac.evaluate import Binding, PolicyRule, RoleRef
 from countersign.rbac.privileged_accounts import (
+    NamespacedName,
     PrivilegedAccounts,
     find_privileged_accounts_for_environments,
+    list_bound_service_accounts,
 )
 
 _COLLECTION_PATHS: Final = {
@@ -60,17 +65,54 @@ class LiveAccess:
         self, writes: Mapping[ObjectLocation, JsonObject]
     ) -> PrivilegedAccounts:
         """`writes` are roles and bindings that are added, or replace the live ones."""
-        found = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
-        for place, document in writes.items():
-            found[place.resource][place.namespace, place.name] = document
-        roles = [role for plural in objects.ROLES for role in found[plural].values()]
-        bindings = [binding for plural in objects.BINDINGS for binding in found[plural].values()]
         return find_privileged_accounts_for_environments(
-            dict(map(objects.parse_role, roles)),
-            map(objects.parse_binding, bindings),
+            *self._parse_rbac_after(writes),
             self.snapshot.identities.values(),
             self.snapshot.environments.values(),
         )
+
+    def find_accounts_with_new_rules(
+        self, writes: Mapping[ObjectLocation, JsonObject], after: PrivilegedAccounts
+    ) -> set[NamespacedName]:
+        """The ServiceAccounts to which the writes give rules of a role that is privileged `after`."""
+        held = self._collect_privileged_rules({}, after)
+        return {
+            account
+            for (account, scope), rules in self._collect_privileged_rules(writes, after).items()
+            if not rules <= held[account, scope]
+        }
+
+    def _collect_privileged_rules(
+        self, writes: Mapping[ObjectLocation, JsonObject], privileged: PrivilegedAccounts
+    ) -> defaultdict[tuple[NamespacedName, str], set[PolicyRule]]:
+        """By ServiceAccount, and by the namespace in which they apply."""
+        roles, bindings = self._parse_rbac_after(writes)
+        counted = {RoleRef(*role) for role in privileged.roles}
+        counted.update(RoleRef("", name) for name in privileged.cluster_wide_roles)
+        rules = defaultdict[tuple[NamespacedName, str], set[PolicyRule]](set)
+        for binding in bindings:
+            if binding.role in counted:
+                for account in list_bound_service_accounts(binding):
+                    rules[account, binding.namespace].update(roles.get(binding.role, ()))
+        return rules
+
+    def _parse_rbac_after(
+        self, writes: Mapping[ObjectLocation, JsonObject]
+    ) -> tuple[dict[RoleRef, tuple[PolicyRule, ...]], list[Binding]]:
+        found = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
+        for place, document in writes.items():
+            found[place.resource][place.namespace, place.name] = document
+        roles = dict(
+            objects.parse_role(role) for plural in objects.ROLES for role in found[plural].values()
+        )
+        # Kubernetes will copy the rules of a written ClusterRole into those that aggregate it.
+        cluster_roles = list(found["clusterroles"].values())
+        if any(place.resource == "clusterroles" for place in writes):
+            for whole in cluster_roles:
+                for part in list_parts(whole, cluster_roles)[1:]:
+                    roles[RoleRef("", get_name(whole))] += objects.parse_role(part)[1]
+        bindings = [binding for plural in objects.BINDINGS for binding in found[plural].values()]
+        return roles, list(map(objects.parse_binding, bindings))
 
     @cached_property
     def _collections(self) -> Mapping[str, _Collection]:
