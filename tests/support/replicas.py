@@ -88,7 +88,7 @@ class ListingWatches:
     def watch_errors_by_path(self) -> dict[str, str]:
         return dict.fromkeys(self._listeners, self.fault) if self.fault else {}
 
-    def add_listener(self, path: str, listener: Any) -> None:
+    def add_listener(self, path: str, listener: Any, **_: object) -> None:
         self._listeners[path] = listener
 
     def check(self, paths: Any) -> None:

@@ -16,6 +16,7 @@ from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.api.types import Target
 from countersign.kube.document import (
     JsonObject,
+    get_alteration,
     get_list,
     get_mapping,
     get_name,
@@ -87,6 +88,11 @@ class Volume:
     policy_manager: str = ""
     """The field manager that set the reclaim policy, if that is not Retain."""
     phase_since: datetime | None = None
+    is_altered: bool = False
+    """Whether decoding has changed it. Its PVC, phase and policy may then be missing.
+
+    A missing policy reads as Retain.
+    """
 
     @property
     def saved(self) -> AdvanceRetention | RetentionAnnotation | None:
@@ -166,6 +172,7 @@ def parse_volume(document: JsonObject) -> Volume:
         storage_class=get_string(spec, "storageClassName"),
         policy_manager=_find_policy_manager(document),
         phase_since=parse_optional_time(get_string(document, "status", "lastPhaseTransitionTime")),
+        is_altered=bool(get_alteration(document)),
     )
 
 

@@ -17,8 +17,13 @@ class Watches(Protocol):
     def watch_errors_by_path(self) -> Mapping[str, str]:
         """The current watch error of each collection, by API path."""
 
-    def add_listener(self, path: str, listener: Callable[[str, JsonObject], None]) -> None:
-        """The listener receives the event type (ADDED, MODIFIED or DELETED) and the object."""
+    def add_listener(
+        self, path: str, listener: Callable[[str, JsonObject], None], *, metadata: bool = False
+    ) -> None:
+        """The listener receives the event type (ADDED, MODIFIED or DELETED) and the object.
+
+        With `metadata`, it may receive only the object's metadata.
+        """
 
     def check(self, paths: Collection[str]) -> None:
         """Raises CannotDecideError if a collection is unsynced, or its watch is silent too long."""

@@ -109,6 +109,31 @@ def test_ephemeral_volumes_and_excluded_classes_are_left_out(story, operator):
     assert [get_retention_state(story.world, each) for each in (scratch, cache)] == [FREED, FREED]
 
 
+@pytest.mark.parametrize(
+    ("claim", "namespace", "owner", "state"),
+    [
+        ("data-my-db-1", "payments", "Cluster", RETAINED),
+        ("my-data-my-db-12", "payments", "Cluster", RETAINED),
+        ("data-my-db-1", "other", "Cluster", FREED),
+        ("data-my-db-1", "payments", "Pod", FREED),
+        ("data-my-db-x", "payments", "Cluster", FREED),
+        ("my-db-0-scratch", "payments", "Cluster", FREED),
+    ],
+)
+def test_pods_pvc_is_retained_once_a_lasting_stateful_set_may_use_it(
+    story, operator, claim, namespace, owner, state
+):
+    volume = create_bound_pvc(story.world, claim, ownerReferences=[{"kind": "Pod"}])
+    retain_always(story)
+    settle(operator)
+    metadata = {"namespace": namespace, "ownerReferences": [{"kind": owner}]}
+    story.world.put(
+        f"/apis/apps/v1/namespaces/{namespace}/statefulsets/my-db", {"metadata": metadata}
+    )
+    settle(operator)
+    assert get_retention_state(story.world, volume) == state
+
+
 def test_moving_a_volume_into_an_excluded_class_does_not_end_its_retention(story, operator, volume):
     story.update_spec("protectedenvironments", "prod", excludedStorageClasses=["local"])
     set_spec(story.world, volume, storageClassName="local")

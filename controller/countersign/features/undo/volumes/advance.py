@@ -38,7 +38,6 @@ from countersign.features.undo.volumes.reclaim import ReclaimReason, plan_reclai
 from countersign.features.undo.volumes.resets import ResetTracker
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Clock, ConflictError
-from countersign.kube.errors import CountersignError
 
 _log: Final = logging.getLogger(__name__)
 # More writes wait for the next pass, so that the other reconcilers get their turn. Each write wakes
@@ -97,21 +96,18 @@ class AdvanceRetentionReconciler:
             environments = select_retaining_environments(
                 find_environments(volume.namespace), volume
             )
-            period = max((each.keep_deleted for each in environments), default=timedelta())
-            if not volume.has_bound_pvc:
-                others.append(self._plan_unbound(volume, period, snapshot, now))
-                continue
-            namespace = self._copies.get_namespace(volume.namespace)
-            claim = self._copies.get_existing(volume.namespaced_pvc_name, volume.claim_uid)
-            wanted = plan_bound_volume(volume, period, namespace, claim, now)
-            if wanted is None:
-                continue
-            if wanted.ended or volume.is_retained_in_advance:
-                others.append(self._plan_update(volume, wanted, now))
+            try:
+                write, is_unretained = self._plan_volume(volume, environments, snapshot, now)
+            except Exception:  # noqa: BLE001  # The other volumes must still be retained.
+                _log.exception("planning the retention of the volume %s failed", volume.name)
+                write = None
+                is_unretained = volume.has_bound_pvc
+            if not is_unretained:
+                others.append(write)
                 continue
             unretained.append((volume, environments))
             if not self._resets.is_paused_after_resets(volume, now):
-                urgent.append(_Write(volume, partial(self._retain, volume, wanted, now)))
+                urgent.append(write)
         # The newest volume comes first: it must not wait while thousands of old ones are retained.
         writes = [
             each
@@ -119,6 +115,28 @@ class AdvanceRetentionReconciler:
             if each and not self._resets.is_paused_after_error(each.volume, now)
         ]
         return writes, unretained
+
+    def _plan_volume(
+        self,
+        volume: Volume,
+        environments: Sequence[ProtectedEnvironment],
+        snapshot: Snapshot,
+        now: datetime,
+    ) -> tuple[_Write | None, bool]:
+        """Returns the volume's write, and whether the volume has yet to be retained."""
+        period = max((each.keep_deleted for each in environments), default=timedelta())
+        if not volume.has_bound_pvc:
+            return self._plan_unbound(volume, period, snapshot, now), False
+        namespace = self._copies.get_namespace(volume.namespace)
+        claim = self._copies.get_existing(volume.namespaced_pvc_name, volume.claim_uid)
+        if claim and self._copies.is_temporary(claim):
+            period = timedelta()
+        wanted = plan_bound_volume(volume, period, namespace, claim, now)
+        if wanted is None:
+            return None, False
+        if wanted.ended or volume.is_retained_in_advance:
+            return self._plan_update(volume, wanted, now), False
+        return _Write(volume, partial(self._retain, volume, wanted, now)), True
 
     def _plan_update(
         self, volume: Volume, wanted: AdvanceRetention, now: datetime
@@ -143,6 +161,8 @@ class AdvanceRetentionReconciler:
         """The write for a volume that is released, or that `undo` has made available."""
         if volume.advance is None:
             return None
+        if volume.is_altered and not volume.claim_uid:
+            return None  # It may well be bound.
         if end := self._plan_end(volume, now):
             return end
         records = self._store.list_records_of(volume)
@@ -181,7 +201,7 @@ class AdvanceRetentionReconciler:
             await write.run()
         except ConflictError:
             _log.info("the volume %s has changed meanwhile", write.volume.name)
-        except CountersignError as error:
+        except Exception as error:  # noqa: BLE001  # reported in the log and the conditions
             _log.warning("retaining the volume %s failed: %s", write.volume.name, error)
             self._resets.record_error(write.volume, str(error), now)
 

@@ -48,8 +48,6 @@ def plan_bound_volume(
     `period` is the longest `keepDeleted` of the environments that retain the volume, or zero.
     `namespace` and `claim` are None if the cache lacks them.
     """
-    if claim and claim.is_ephemeral:
-        period = timedelta()
     retention = volume.advance
     if retention is None:
         if not period or claim is None:

@@ -10,6 +10,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from countersign.cache.owners import is_ephemeral_pvc
 from countersign.cache.views import Watches
 from countersign.features.undo.volumes.copies import Copy, copy_claim, copy_namespace
 from countersign.kube.api import Clock
@@ -18,6 +19,7 @@ from countersign.kube.times import parse_optional_time
 
 _NAMESPACES_PATH: Final = "/api/v1/namespaces"
 _PVCS_PATH: Final = "/api/v1/persistentvolumeclaims"
+_STATEFUL_SETS_PATH: Final = "/apis/apps/v1/statefulsets"
 _MAX_DELETED: Final = 1000
 _MAX_UPDATES_PER_PERIOD: Final = 3
 _PERIOD_SECONDS: Final = 900
@@ -33,10 +35,12 @@ class CopyCache:
         self._existing: dict[str, Copy] = {}  # by NAMESPACE/NAME, or /NAME
         self._deleted: dict[tuple[str, str], Copy] = {}  # by that and the UID, the oldest first
         self._deletion_times: dict[str, datetime] = {}  # by the UID
+        self._stateful_sets: set[str] = set()  # as NAMESPACE/NAME
         self._updates: Counter[str] = Counter()
         self._period_began = clock.monotonic()
         watches.add_listener(_NAMESPACES_PATH, partial(self._handle_event, copy_namespace))
         watches.add_listener(_PVCS_PATH, partial(self._handle_event, copy_claim))
+        watches.add_listener(_STATEFUL_SETS_PATH, self._handle_stateful_set_event, metadata=True)
 
     def check(self) -> None:
         """Raise CannotDecideError while the watches are not synced."""
@@ -56,6 +60,18 @@ class CopyCache:
     def get_last_seen(self, namespaced_name: str, uid: str) -> Copy | None:
         """Like `get_existing`, but it also finds an object that was recently deleted."""
         return self.get_existing(namespaced_name, uid) or self._deleted.get((namespaced_name, uid))
+
+    def is_temporary(self, claim: Copy) -> bool:
+        """Whether a PVC belongs to a Pod, a Job or a run, and no StatefulSet may be using it.
+
+        A StatefulSet uses any PVC with the name TEMPLATE-SET-ORDINAL, whoever owns that.
+        """
+        if not claim.is_ephemeral:
+            return False
+        *words, ordinal = claim.name.split("-")
+        names = ("-".join(words[start:]) for start in range(1, len(words)))
+        is_used = any(f"{claim.namespace}/{name}" in self._stateful_sets for name in names)
+        return not (ordinal.isdecimal() and is_used)
 
     def get_deletion_time(self, uid: str) -> datetime | None:
         """The `deletionTimestamp` of a PVC or a namespace, even if it is gone by now."""
@@ -92,6 +108,13 @@ class CopyCache:
         if event == "DELETED":
             self._mark_deleted(key)
             self._wake()
+
+    def _handle_stateful_set_event(self, event: str, document: JsonObject) -> None:
+        # Tekton creates a StatefulSet for the PVCs of each run, and both are as temporary as that.
+        if event == "DELETED" or is_ephemeral_pvc(document):
+            self._stateful_sets.discard(get_namespaced_name(document))
+        else:
+            self._stateful_sets.add(get_namespaced_name(document))
 
     def _mark_deleted(self, key: str) -> None:
         copy = self._existing.pop(key, None)

@@ -29,8 +29,7 @@ from countersign.features.undo.volumes.store import (
     run_in_order,
 )
 from countersign.kube.api import Clock
-from countersign.kube.document import get_owner_uids, get_string
-from countersign.kube.errors import CountersignError
+from countersign.kube.document import get_alteration, get_owner_uids, get_string
 
 _log: Final = logging.getLogger(__name__)
 # the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
@@ -88,7 +87,7 @@ class OwnWorkRetainer:
         environments = [environment.meta.name for environment in covering]
         try:
             await self._retain_if_agent_created(volume, own_work_until + span, environments)
-        except CountersignError as error:
+        except Exception as error:
             _log.warning("retaining the volume %s failed: %s", volume.name, error)
             self._failed_at[volume] = self._clock.monotonic()
             raise
@@ -112,7 +111,7 @@ class OwnWorkRetainer:
     ) -> None:
         target = volume.pvc_as_target
         claim = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
-        if claim and not get_string(claim, "spec", "volumeName"):
+        if claim and not (get_string(claim, "spec", "volumeName") or get_alteration(claim)):
             return  # Kubernetes is still binding the PVC to the volume
         live_read = await self._live.read_live(
             LiveReadQuery(losses=(target,), with_creators=True), timeout=_TIMEOUT_SECONDS

@@ -44,6 +44,8 @@ def plan_reclaim(
     """Returns the write that ends the volume's retention, or None if the retention must go on."""
     if volume.saved is None:
         return None  # Countersign did not set this volume's policy.
+    if volume.is_altered:
+        return None  # The conditions below depend on fields that may be missing.
 
     is_in_use = volume.has_bound_pvc and not volume.has_another_pvc
     if reason is ReclaimReason.UNUSED_APPROVAL and not is_in_use:

@@ -5,6 +5,7 @@ Retain, and extends the history webhook to cover the deletion. Only then does th
 allow the deletion (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
+import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -49,6 +50,7 @@ from countersign.kube.document import get_uid
 from countersign.kube.durations import render_duration
 from countersign.operator.status import StatusWriter
 
+_log: Final = logging.getLogger(__name__)
 _TIMEOUT_SECONDS: Final = 10.0
 _OWNED_PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs an object owns
 
@@ -86,6 +88,8 @@ class RetentionReconciler:
         self._store = store
         self._history = history
         self._advance = advance
+        self._copies = copies
+        self._retained_altered: set[Volume] = set()
         # By change request: the PVCs that would be deleted with its target, and when they were
         # read.
         self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
@@ -320,7 +324,7 @@ class RetentionReconciler:
         """Write the deletion record, or add to the existing one."""
         claims = await self._copy_claims(record.volumes)
         if request.target.kind != PVCS:
-            claims = [claim for claim in claims if not claim.is_ephemeral]
+            claims = [claim for claim in claims if not self._copies.is_temporary(claim)]
         if existing:
             volumes = {volume.name: volume for volume in (*existing.volumes, *record.volumes)}
             record = record._replace(volumes=list(volumes.values()), omitted=existing.omitted or ())
@@ -373,6 +377,7 @@ class RetentionReconciler:
         }
         is_paused = self._lifecycle.was_record_recently_discarded
         steps: Sequence[Callable[[], Awaitable[None]]] = (
+            self._retain_altered_volumes,
             partial(self._own_work.retain_agent_created_volumes, snapshot, is_paused),
             self._own_work.release_volumes_over_limit,
             # After own work, so that its record exists before its creator may delete the PVC.
@@ -381,6 +386,24 @@ class RetentionReconciler:
             self._copy_updates.reconcile,
         )
         await run_in_order(steps, lambda step: step())
+
+    async def _retain_altered_volumes(self) -> None:
+        """Sets the volumes to Retain whose PVC or policy may be missing, and so hide a reason to.
+
+        It saves no policy, since that may be unknown.
+        """
+        altered = {
+            volume
+            for volume in self._store.volumes.values()
+            if volume.is_altered and (not volume.claim_uid or volume.policy == RETAIN)
+        }
+        self._retained_altered &= altered
+        await run_in_batches(list(altered - self._retained_altered), self._retain_altered_volume)
+
+    async def _retain_altered_volume(self, volume: Volume) -> None:
+        _log.warning("the volume %s cannot be read in full, so it stays on Retain", volume.name)
+        await self._store.patch_volume(volume, {"persistentVolumeReclaimPolicy": RETAIN})
+        self._retained_altered.add(self._store.volumes.get(volume.name, volume))
 
 
 def _is_record_up_to_date(

@@ -217,8 +217,10 @@ class RecordLifecycleReconciler:
     ) -> bool:
         """Returns whether the undo has nothing more to do for this volume."""
         volume = self._store.volumes.get(listed.name)
-        if volume is None or volume.namespaced_pvc_name != listed.claim:
+        if volume is None:
             return True
+        if volume.namespaced_pvc_name != listed.claim:
+            return not volume.is_altered
         if self._is_volume_in_later_deletion(volume, listed, record):
             return True
         is_allowed = volume.namespace in allowed_namespaces

@@ -127,7 +127,7 @@ class RetentionStore:
             ):
                 return  # a stale event: we already have a newer version from our own write
             self.volumes[name] = volume
-            if volume.has_bound_pvc and volume != before:
+            if (volume.has_bound_pvc or volume.is_altered) and volume != before:
                 self._wake()  # Its creator may need no approval to delete it: retain it now
         if before is not None and (before.retention or before.advance):
             self._wake()
