@@ -14,60 +14,15 @@ import pytest
 from tests.compatibility import released
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
-from tests.controlplane.objects import DEFAULT, claim, unique_name, volume
+from tests.controlplane.objects import DEFAULT
 from tests.controlplane.paths import ROOT
 from tests.e2e import _versions
+from tests.e2e._disks import KEPT, Disk
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(
     reason="looks at the folders that kube-controller-manager deletes"
 )
-KEPT = f"{OURS}/kept"
-
-
-class Disk:
-    """A folder with data, its volume, and the PVC `data` that `creator` makes for it."""
-
-    def __init__(self, cluster, parent, namespace, creator="admin"):
-        self.cluster = cluster
-        self.name = unique_name("disk")
-        self.url = path("persistentvolumes", self.name)
-        self.claim = path("persistentvolumeclaims", "data", namespace=namespace)
-        self.ledger = parent / self.name / "ledger"
-        self.ledger.parent.mkdir()
-        self.ledger.write_text("what nobody has in Git")
-        body = claim(labels={"app": "ledger"})
-        body["spec"]["volumeName"] = self.name
-        cluster.api_as(creator).create(path("persistentvolumeclaims", namespace=namespace), body)
-        reference = {"namespace": namespace, "name": "data"}
-        body = volume(self.name, policy="Delete", claimRef=reference)
-        body["spec"]["hostPath"] = {"path": str(self.ledger.parent)}
-        cluster.api.create(path("persistentvolumes"), body)
-        # Otherwise Kubernetes checks only every 15 seconds.
-        cluster.api.patch(self.claim, {"metadata": {"annotations": {"bind": "now"}}})
-        self.wait_for("Bound", "always")
-
-    def read(self):
-        """Returns the phase, the value of our label, and the reclaim policy."""
-        found = self.cluster.api.get(self.url)
-        label = found["metadata"].get("labels", {}).get(KEPT)
-        return found["status"]["phase"], label, found["spec"]["persistentVolumeReclaimPolicy"]
-
-    def wait_for(self, phase, label):
-        waiting.until(
-            lambda: self.read() == (phase, label, "Retain"),
-            f"the volume was to be {phase}, with the label {label}",
-            timeout=60,
-        )
-
-    def wait_for_record(self, prefix):
-        uid = self.cluster.api.get(self.url)["spec"]["claimRef"]["uid"]
-        url = path("configmaps", f"{prefix}-{uid}", namespace="countersign")
-        waiting.until(lambda: self.cluster.api.request("GET", url).ok, f"{url} was to exist")
-        return url
-
-    def wait_until_deleted(self):
-        waiting.until(lambda: not self.ledger.exists(), "the disk was to be deleted", timeout=60)
 
 
 @pytest.fixture

@@ -47,7 +47,14 @@ OWN_CLUSTER = {
 NIGHTLY_TESTS = {
     "compatibility": ("test_going_back",),
     "gitops": ("test_examples", "test_real_flux"),
-    "undo": ("test_always_*", "test_history*", "test_no_copy_*", "test_retained_*", "test_undo*"),
+    "undo": (
+        "test_always_*",
+        "test_history*",
+        "test_no_copy_*",
+        "test_odd_*",
+        "test_retained_*",
+        "test_undo*",
+    ),
 }
 """The parts of the other files' `nightly` tests. Those of any file not named here are the rest."""
 

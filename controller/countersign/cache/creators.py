@@ -20,6 +20,7 @@ from countersign.decision.own_work import get_creator
 from countersign.decision.statefulset_retention import select_stateful_set_pvcs
 from countersign.kube.document import (
     JsonObject,
+    get_alteration,
     get_list,
     get_name,
     get_namespace,
@@ -99,6 +100,8 @@ class CreatorFinder:
 
         A name matches if the StatefulSet would give it to a PVC, as `db` does to `data-db-0`.
         """
+        if get_alteration(pvc):  # Its volume may be unknown, so rule 1 cannot be checked.
+            return ""
         volume_name = get_string(pvc, "spec", "volumeName")
         volume = await self._volume(volume_name) if volume_name else None
         if volume is not None and not _is_not_older_than(volume, pvc):  # Rule 1

@@ -22,6 +22,7 @@ from countersign.api.names import (
 from countersign.api.types import GroupResource, Losses, Target
 from countersign.kube.api import Api, ApiError, NotFoundError
 from countersign.kube.document import (
+    ALTERED,
     JsonObject,
     get_list,
     get_mapping,
@@ -205,7 +206,7 @@ def trim_to_ownership_fields(document: JsonObject) -> JsonObject:
     metadata = get_mapping(document, "metadata")
     remaining = {
         key: metadata[key]
-        for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp")
+        for key in ("name", "namespace", "uid", "ownerReferences", "creationTimestamp", ALTERED)
         if key in metadata
     }
     texts = {member: get_string_map(metadata, member) for member in ("labels", "annotations")}
