@@ -14,6 +14,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import DEFAULT, MERGE, build_crd, manifest, unique_name
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e._disks import Disk
 from tests.e2e._kinds import Kind, get_root, list_writable_kinds
 from tests.e2e._samples import build_sample
@@ -44,7 +45,7 @@ SAMPLE = [
     ("namespaces", "byte", "managers"),
     ("persistentvolumes", "deeper", "managers"),
     ("configmaps", "deep", "managers"),
-    ("secrets", "many", "managers"),
+    ("secrets", "deeper", "managers"),
     ("pods", "deeper", "managers"),
     ("statefulsets", "surrogate", "contents"),
     ("things", "deeper", "contents"),
@@ -57,6 +58,8 @@ def list_cases(kinds, oddity):
     resources = [kind.resource for kind in kinds]
     if oddity == "sample":
         return SAMPLE
+    if oddity == "many":  # The API server needs seconds for each.
+        resources = ["namespaces", "persistentvolumeclaims", "roles", "statefulsets", "things"]
     if oddity == "long name":
         return [(each, oddity, "") for each in resources if "role" in each]
     if oddity == "long UID":
@@ -115,7 +118,11 @@ class Scene:
         self.run(f"protect {self.other} --required 1 --retain-volumes Always --yes")
         stack.callback(cluster.api.request, "DELETE", path("protectedenvironments", self.other))
         history = path("validatingwebhookconfigurations", "countersign-history")
-        waiting.until(lambda: group in str(cluster.api.get(history)), "Things were to be recorded")
+        waiting.until(
+            lambda: all(each in str(cluster.api.get(history)) for each in (group, self.agent)),
+            "the history was to know the agent and its custom kind",
+        )
+        wait_for_admission_reload(cluster.api)
         kinds = list_writable_kinds(cluster, ["countersign-agent", "countersign-agent-secrets"])
         self.kinds = [*kinds, Kind(f"{group}/v1", "Thing", "things", namespaced=True)]
 
@@ -148,7 +155,12 @@ class Scene:
         disk.wait_for("Released", "always")
         self.cluster.api.wait_gone(disk.claim)
         self.cluster.delete_namespace("kiro", self.cluster.namespace()).held()
-        self.run("doctor")
+        # The operator may still report the webhook's restart.
+        waiting.until_no_obstacle(self._describe_doctors_failure, "doctor was to pass")
+
+    def _describe_doctors_failure(self):
+        ran = self.alice.run("kubectl countersign doctor")
+        return ran.text if ran.code else ""
 
 
 @pytest.mark.parametrize(
@@ -170,8 +182,9 @@ def test_odd_objects_harm_nobody_else(cluster, tmp_path, oddity):
         for resource, how, part in cases:
             kind, url, answer = scene.write("admin", resource, how, part)
             answer.passed()
-            # The API server repairs the Unicode of a custom resource by itself.
-            is_repaired = resource == "things" and how in ("byte", "surrogate")
+            is_repaired = (how, part) == ("surrogate", "managers") or (
+                resource == "things" and how in ("byte", "surrogate")
+            )  # by the API server
             is_lost = how == "long name" or (part == "contents" and not is_repaired)
             if kind.namespaced and resource not in NOT_RECREATED:
                 (lost if is_lost and how != "many" else restorable).append(url)
@@ -193,7 +206,10 @@ def test_odd_objects_harm_nobody_else(cluster, tmp_path, oddity):
         )
         cluster.api.wait_gone(path("namespaces", scene.namespace), timeout=120)
         scene.run(f"suspend {scene.agent}")
-        said = scene.run(f"undo {scene.namespace} --yes --privileged", code=1 if lost else 0)
+        is_incomplete = lost or oddity == "long UID"  # Those objects lack their owner.
+        said = scene.run(
+            f"undo {scene.namespace} --yes --privileged", code=int(bool(is_incomplete))
+        )
         assert [url for url in restorable if not cluster.api.exists(url)] == [], said
         assert [url for url in lost if url.rpartition("/")[2][:12] not in said] == [], said
         assert [url for url in lost if cluster.api.exists(url)] == [], "an altered copy was written"
