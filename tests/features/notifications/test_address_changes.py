@@ -42,8 +42,34 @@ def test_removed_address_is_notified_of_its_removal_once(notifying):
     assert notifying.run() == restart_operator(notifying).run() == {}
 
 
-def test_removed_address_is_notified_after_an_operator_restart(notifying):
-    notifying.write_addresses(bob="")
+@pytest.mark.parametrize("text", ["", f"# {BOB}"])
+def test_removed_address_is_notified_after_an_operator_restart(notifying, text):
+    notifying.write_addresses(bob=text)
+    assert "no longer go to this address" in restart_operator(notifying).run()[BOB]
+
+
+def upgrade_operator(notifying, remembered):
+    """Leaves the Secret as 9926b485 wrote it for these addresses of bob."""
+
+    def rewrite(secret):
+        secret["metadata"].pop("annotations", None)
+        secret["data"] = {"bob": b64encode("\n".join(remembered).encode()).decode()}
+
+    notifying.operator.world.update("secrets", KNOWN_SECRET, rewrite, namespace="countersign")
+    return restart_operator(notifying)
+
+
+def test_comment_that_an_earlier_version_took_for_an_address_gets_nothing(notifying):
+    notifying.write_addresses(bob=f"{BOB}\na://new # was a://old")
+    upgraded = upgrade_operator(notifying, [BOB, "a://new # was", "a://old"])
+    assert upgraded.run().keys() == {"a://new"}
+    assert list_removal_events(upgraded)
+    assert restart_operator(notifying).run() == {}
+
+
+def test_address_that_is_commented_out_after_the_upgrade_is_notified_of_its_removal(notifying):
+    assert upgrade_operator(notifying, [BOB]).run() == {}
+    notifying.write_addresses(bob=f"# {BOB}")
     assert "no longer go to this address" in restart_operator(notifying).run()[BOB]
 
 

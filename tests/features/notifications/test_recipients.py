@@ -64,6 +64,25 @@ def test_invalid_address_is_reported_by_line_number_without_its_content():
     assert collect_urls(book.list_all_addresses()) == {"bob"}
 
 
+@pytest.mark.parametrize(
+    ("text", "urls"),
+    [
+        ("a://new\n# a://old\n# until March: a://older", {"new"}),
+        ("a://new # was a://old", {"new"}),
+        ("a://new\t#a://old\n\t# a://older", {"new"}),
+        ("\ufeff# a://old\r\na://new\r\n", {"new"}),
+        ("\ufeffa://new", {"new"}),
+        ("#\n\n  # a://old, a://older", set()),
+        ("a://one,\r\na://two, a://three , # a://old", {"one", "two", "three"}),
+        ("a://chat/#prod,#ops # a://old", {"chat/#prod,#ops"}),
+    ],
+)
+def test_comments_and_trailing_commas_are_neither_addresses_nor_errors(tmp_path, text, urls):
+    (tmp_path / "bob").write_bytes(text.encode())
+    book = parse_recipients(read_mounted_secret(tmp_path), FakeNotificationSender().check_url)
+    assert (collect_urls(book.list_all_addresses()), book.errors) == (urls, ())
+
+
 def test_repr_does_not_reveal_addresses():
     assert "a://" not in repr(BOOK)
     assert Recipients().list_all_addresses() == frozenset()

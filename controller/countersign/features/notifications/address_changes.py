@@ -74,7 +74,7 @@ class AddressChangeReconciler:
         failing &= {address.url for address in current}
         self._metrics.set_failing_notification_urls(len(self.recipients.errors) + len(failing))
         if self._known is None:
-            self._known = await self._secret.load_addresses()
+            self._known = await self._load_known_addresses(current, snapshot)
         changed = self._known ^ current
         for address in sorted(changed - self._pending_deliveries.keys()):
             await self._notify_address_change(address, snapshot, is_new=address in current)
@@ -108,6 +108,21 @@ class AddressChangeReconciler:
         for fault in self.recipients.errors:
             _log.error("notifications: %s", fault)
 
+    async def _load_known_addresses(
+        self, current: frozenset[Address], snapshot: Snapshot
+    ) -> frozenset[Address]:
+        """Once, after an upgrade, this forgets removed addresses without a last message.
+
+        An earlier version may have read them from comments, which must receive nothing.
+        """
+        known = await self._secret.load_addresses()
+        if not known or not await self._secret.may_include_comments():
+            return known
+        await self._secret.save_addresses(known & current)
+        for address in sorted(known - current):
+            await self._record_removal(address, snapshot)
+        return known & current
+
     async def _notify_address_change(
         self, address: Address, snapshot: Snapshot, *, is_new: bool
     ) -> None:
@@ -118,8 +133,10 @@ class AddressChangeReconciler:
         self._pending_deliveries[address] = self._outbox.enqueue(
             f"address {address.name} {address.url}", notification, notified, self._clock.now()
         )
-        if is_new:
-            return
+        if not is_new:
+            await self._record_removal(address, snapshot)
+
+    async def _record_removal(self, address: Address, snapshot: Snapshot) -> None:
         uid = snapshot.default_environment.meta.uid if snapshot.default_environment else ""
         sentence = f"A notification address of {address.name} was removed or is no longer valid. If that was not intended, restore it in Countersign's notification Secret."
         await self._event_recorder.record_event(

@@ -21,6 +21,8 @@ from countersign.kube.owner import ChartRole
 KNOWN_SECRET: Final = "countersign-notified"  # noqa: S105  # The name of a Secret, not a password
 _PROGRESS_KEY: Final = f"{GROUP}/announced"
 """The Secret's annotation that says which deletions `on_deletion` has been sent."""
+_COMMENTS_KEY: Final = f"{GROUP}/comments"
+"""The Secret's annotation that says that no address in it was read from a comment."""
 
 
 class KnownAddressStore:
@@ -42,6 +44,10 @@ class KnownAddressStore:
             for url in split_mail_url_by_recipient(line)
         )
 
+    async def may_include_comments(self) -> bool:
+        """Whether a version that read comments as addresses has saved them. Raises ApiError."""
+        return not get_string(await self._read_secret(), "metadata", "annotations", _COMMENTS_KEY)
+
     async def save_addresses(self, addresses: Iterable[Address]) -> None:
         """Raises ApiError."""
         lines: defaultdict[str, list[str]] = defaultdict(list)
@@ -51,7 +57,8 @@ class KnownAddressStore:
             name: base64.b64encode("\n".join(urls).encode()).decode()
             for name, urls in lines.items()
         }
-        await self._write_secret({**await self._read_secret(), "data": data})
+        secret = _annotate(await self._read_secret(), _COMMENTS_KEY, "ignored")
+        await self._write_secret({**secret, "data": data})
 
     async def load_deletion_progress(self) -> str:
         """Raises ApiError."""
@@ -59,10 +66,7 @@ class KnownAddressStore:
 
     async def save_deletion_progress(self, text: str) -> None:
         """Raises ApiError."""
-        secret = await self._read_secret()
-        annotations = {**get_mapping(secret, "metadata", "annotations"), _PROGRESS_KEY: text}
-        metadata = {**get_mapping(secret, "metadata"), "annotations": annotations}
-        await self._write_secret({**secret, "metadata": metadata})
+        await self._write_secret(_annotate(await self._read_secret(), _PROGRESS_KEY, text))
 
     async def _write_secret(self, secret: JsonObject) -> None:
         if get_string(secret, "metadata", "resourceVersion"):
@@ -87,3 +91,8 @@ class KnownAddressStore:
             return await self._api.get(f"{self._secrets}/{KNOWN_SECRET}")
         except NotFoundError:
             return {}
+
+
+def _annotate(secret: JsonObject, key: str, text: str) -> JsonObject:
+    annotations = {**get_mapping(secret, "metadata", "annotations"), key: text}
+    return {**secret, "metadata": {**get_mapping(secret, "metadata"), "annotations": annotations}}

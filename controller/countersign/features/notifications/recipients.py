@@ -18,6 +18,8 @@ EVERYONE: Final = "everyone"
 ON_DELETION: Final = "on_deletion"
 _LIKE_ON_DELETION: Final = re.compile(r"on[-_.]?delet(e|ions?)", re.IGNORECASE)
 _BETWEEN_URLS: Final = re.compile(r"[,;\s]+(?=\w+://)")
+# A `#` inside a URL begins no comment, since `slack://…/#channel` has one
+_COMMENT_START: Final = re.compile(r"(?:^|\s)#")
 # This prefix cannot clash with a Reviewer's name, which never has an underscore
 _TEAM_PREFIX: Final = "team_"
 # Characters that are not allowed in a Secret's key
@@ -93,7 +95,7 @@ def read_mounted_secret(folder: Path) -> Mapping[str, str]:
     if not folder.is_dir():
         return {}
     files = sorted(file for file in folder.iterdir() if not file.name.startswith("."))
-    return {file.name: file.read_text(errors="replace") for file in files}
+    return {file.name: file.read_text(encoding="utf-8-sig", errors="replace") for file in files}
 
 
 def split_mail_url_by_recipient(url: str) -> tuple[str, ...]:
@@ -112,6 +114,7 @@ def split_mail_url_by_recipient(url: str) -> tuple[str, ...]:
 
 def _split_urls(line: str, check_url: Callable[[str], str]) -> list[str]:
     """Splits a list of addresses, but not one address that has a list of links as a parameter."""
+    line = _COMMENT_START.split(line)[0].strip().rstrip(", \t")
     if not line:
         return []
     urls = _BETWEEN_URLS.split(line)
@@ -130,7 +133,7 @@ def parse_recipients(
             faults.append(f"the key {name} gets no notifications: rename it to {ON_DELETION}")
             continue
         for number, line in enumerate(text.splitlines(), 1):
-            for url in _split_urls(line.strip(), check_url):
+            for url in _split_urls(line, check_url):
                 if why := check_url(url):
                     faults.append(f"line {number} of {name} {why}")
                 else:
