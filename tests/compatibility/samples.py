@@ -3,18 +3,21 @@
 Run `python -m tests.compatibility.samples` once for each release.
 """
 
+import asyncio
 import base64
 import json
 import os
 import shutil
+from collections.abc import Iterable
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from countersign.features.undo.history.entry import parse_history_entry
+from countersign.features.undo.history.entry import ObjectLocation, parse_history_entry
 from tests.compatibility._stored import STORED
 from tests.compatibility.released import LATEST, unpack
 from tests.controlplane import people, waiting
 from tests.controlplane.api import OURS, Json, path
+from tests.controlplane.apiproxy import ApiProxy
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, build_crd, manifest, pod
@@ -126,10 +129,7 @@ def store_cluster_copies(cluster: Cluster) -> None:
     api.patch(DEFAULT, {"spec": {"recordDeletions": "Always"}})
     wait_until_recording(cluster, TENANT)
     rule = {"apiGroups": [GROUP], "resources": ["ledgers"], "verbs": ["list"]}
-    labels = {f"{OURS}/aggregate-to-webhook": "true"}
-    api.create(path("clusterroles"), manifest("ClusterRole", "lister", labels=labels, rules=[rule]))
-    aggregate = path("clusterroles", "countersign-webhook-listed")
-    waiting.until(lambda: rule in api.get(aggregate)["rules"], "the role was to be aggregated")
+    _allow_listing(cluster, "lister", rule)
 
     urls = _create_objects_of_an_operator(cluster, rule)
     urls += [_create_crd_with_objects(cluster, kind) for kind in ("Ledger", "Vault")]
@@ -138,15 +138,59 @@ def store_cluster_copies(cluster: Cluster) -> None:
         api.wait_gone(url)
 
     def are_copied() -> bool:
-        entries = filter(
-            None, map(parse_history_entry, _list(cluster, "ConfigMap", _versions.HISTORY))
-        )
-        places = {entry.place for entry in entries if entry.is_cluster_copy}
+        places = _list_copied_places(cluster)
         outside = [place for place in places if PREFIX in place.name]
         ledgers = [place for place in places if place.namespace == TENANT]
         return (len(outside), len(ledgers)) == (len(urls), 2)
 
     waiting.until(are_copied, "the deletions were to be recorded")
+
+
+class _FirstPagesProxy(ApiProxy):
+    """Never answers the request for the second page of the Invoices."""
+
+    async def _exchange(
+        self, head: bytes, body: asyncio.StreamReader, client: asyncio.StreamWriter | None
+    ) -> None:
+        if b"/invoices?" in head and b"continue=" in head:
+            await body.read()
+        else:
+            await super()._exchange(head, body, client)
+
+
+def store_incomplete_copies(cluster: Cluster, tree: Path) -> None:
+    """Alice deletes a CRD with ten objects, and the webhook can list only the first eight in time."""
+    rule = {"apiGroups": [GROUP], "resources": ["invoices"], "verbs": ["list"]}
+    _allow_listing(cluster, "invoice-lister", rule)
+    url = _create_crd_with_objects(cluster, "Invoice", [f"invoice-{n}" for n in range(10)])
+
+    def are_copied() -> bool:
+        places = _list_copied_places(cluster)
+        copies = [place for place in places if place.name.startswith("invoice")]
+        return len(copies) == 1 + 8
+
+    backend = cluster._require_local_backend("a proxy before the API server")
+    pair = backend.authority.server(["localhost"], ["127.0.0.1"])
+    with _FirstPagesProxy(backend.server.url, backend.server.authority, pair) as proxy:
+        _versions.replace_process(cluster, "webhook", tree, COUNTERSIGN_API_SERVER=proxy.url)
+        wait_until_recording(cluster, TENANT)
+        cluster.delete("alice", url).passed()
+        cluster.api.wait_gone(url)
+        waiting.until(are_copied, "the CRD and its first page were to be recorded")
+        _versions.replace_process(cluster, "webhook", tree)
+
+
+def _allow_listing(cluster: Cluster, role: str, rule: Json) -> None:
+    api = cluster.api
+    labels = {f"{OURS}/aggregate-to-webhook": "true"}
+    api.create(path("clusterroles"), manifest("ClusterRole", role, labels=labels, rules=[rule]))
+    aggregate = path("clusterroles", "countersign-webhook-listed")
+    waiting.until(lambda: rule in api.get(aggregate)["rules"], "the role was to be aggregated")
+
+
+def _list_copied_places(cluster: Cluster) -> set[ObjectLocation]:
+    entries = map(parse_history_entry, _list(cluster, "ConfigMap", _versions.HISTORY))
+    return {entry.place for entry in entries if entry and entry.is_cluster_copy}
 
 
 def _create_objects_of_an_operator(cluster: Cluster, rule: Json) -> list[str]:
@@ -180,12 +224,14 @@ def _create_objects_of_an_operator(cluster: Cluster, rule: Json) -> list[str]:
     return urls
 
 
-def _create_crd_with_objects(cluster: Cluster, kind: str) -> str:
+def _create_crd_with_objects(
+    cluster: Cluster, kind: str, names: Iterable[str] = ("sales", "wages")
+) -> str:
     """Returns the CRD's URL."""
     crd = cluster.api.create(path("customresourcedefinitions"), build_crd(kind, GROUP))
     objects = f"/apis/{GROUP}/v1/namespaces/{TENANT}/{kind.lower()}s"
     waiting.until(lambda: cluster.api.exists(objects), f"{objects} was to be served")
-    for name in ("sales", "wages"):
+    for name in names:
         cluster.api.create(objects, manifest(kind, name, {"of": name}, api=f"{GROUP}/v1"))
     return path("customresourcedefinitions", crd["metadata"]["name"])
 
@@ -229,6 +275,7 @@ def record_samples(scratch: Path) -> None:
         store_request_for_pod_security(cluster)
         store_evictions(plugin)
         store_cluster_copies(cluster)
+        store_incomplete_copies(cluster, tree)
         _write(target / "history.json", list_history(cluster))
         _write(target / "objects.json", _versions.list_custom_resources(cluster))
         (target / "decisions.log").write_text(_versions.read_whole_log(cluster))

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from countersign.api.protected_kinds import CRDS
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history import EVERYTHING
@@ -23,6 +24,7 @@ from countersign.features.undo.history.entry import (
 from countersign.features.undo.history.manifests import build_restore_manifest
 from tests.compatibility._stored import SAMPLED, STORED
 from tests.compatibility.results import ROOT, run_script
+from tests.controlplane.objects import build_crd
 from tests.features.undo.cli._retained import FakeRetentionCluster
 
 OLD = "b2xk"
@@ -117,20 +119,15 @@ def test_every_history_entry_of_a_release_opens_with_its_body(commit, monkeypatc
 
 
 @pytest.mark.parametrize("commit", SAMPLED)
-def test_undo_by_a_release_is_reversed_from_its_own_entries(commit, tmp_path):
-    [run] = set(re.findall(r"undo-[0-9a-f]{12}", (STORED / commit / "history.json").read_text()))
-    objects = run_on_samples(commit, f"countersign undo {run} --created --yes 2>&1", tmp_path)
-    assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}
-
-
-@pytest.mark.parametrize("commit", SAMPLED)
-def test_changes_that_a_release_has_undone_stay_marked_as_undone(commit, tmp_path):
+def test_undo_by_a_release_is_reversed_and_its_changes_stay_marked_as_undone(commit, tmp_path):
     """After the undo is reversed, only its mark says that the changes must not be reverted again."""
     [run] = set(re.findall(r"undo-[0-9a-f]{12}", (STORED / commit / "history.json").read_text()))
     script = f"""countersign undo {run} --created --yes 2>&1
+    cp cluster.json reversed.json
     countersign undo --by kiro -n shop-undone --yes 2>&1"""
-    objects = run_on_samples(commit, script, tmp_path)
-    assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}
+    at_the_end = run_on_samples(commit, script, tmp_path)
+    for objects in (json.loads((tmp_path / "reversed.json").read_text()), at_the_end):
+        assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}
 
 
 def test_deletion_by_a_person_that_a_release_recorded_is_restored_with_its_pvc(tmp_path):
@@ -198,3 +195,28 @@ def test_crd_of_a_release_opens_with_its_objects_or_says_that_it_lacks_them(clus
         assert (entry.owners, ledger["spec"]) == ((ledgers.uid,), {"of": name})
     vaults, _ = cluster_copies["CustomResourceDefinition", "vaults.shop.example.com"]
     assert vaults.objects_lost == OBJECTS_UNREADABLE
+
+
+def test_incomplete_copies_of_a_release_are_restored_and_the_loss_is_reported(tmp_path):
+    """9926b485 copied eight of ten Invoices, and wrote `objects: 9` beside `objectsLost`."""
+    name = "invoices.shop.example.com"
+    objects = json.loads((STORED / "9926b485/history.json").read_text())
+    # Somebody has created the CRD again, since the fake kubectl would never establish it.
+    crd = build_crd("Invoice", "shop.example.com")
+    objects.append(crd | {"metadata": {"name": name, "uid": "newer"}})
+    for group, plural in ((CRDS.group, CRDS.resource), ("shop.example.com", "invoices")):
+        discovery = {"kind": "APIResourceList", "metadata": {"name": f"/apis/{group}/v1"}}
+        objects.append(discovery | {"resources": [{"name": plural}]})
+    cluster = tmp_path / "cluster.json"
+    cluster.write_text(json.dumps(objects))
+
+    undo = f"STORED=none countersign undo crd/{name} --privileged --yes 2>&1"
+    ran = run_script(undo, ROOT / "controller", tmp_path)
+    loss = f"listing them took too long: {name} (except 8 copied)"
+    assert (ran["code"], loss in " ".join(ran["output"].split())) == (1, True), ran["output"]
+    restored = {
+        document["metadata"]["name"]: document["spec"]
+        for document in json.loads(cluster.read_text())
+        if document["kind"] == "Invoice"
+    }
+    assert restored == {f"invoice-{n}": {"of": f"invoice-{n}"} for n in range(8)}

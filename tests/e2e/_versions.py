@@ -91,11 +91,11 @@ def install(cluster: Cluster, tree: Path, **other_values: object) -> None:
     wait_until_working(cluster, tree)
 
 
-def replace_process(cluster: Cluster, process: chart.Process, tree: Path) -> None:
+def replace_process(cluster: Cluster, process: chart.Process, tree: Path, **env: str) -> None:
     """Replaces the process by the one in `tree`, as a rollout would."""
     backend = cluster._require_local_backend("a process of another version")
     backend.stop(process)
-    env = {"PYTHONPATH": str(tree / "controller")}
+    env["PYTHONPATH"] = str(tree / "controller")
     if tree == ROOT:
         backend.start(process, env)
         return

@@ -19,7 +19,16 @@ from tests.e2e._versions import Plugin
 from tests.support.authenticator import SoftwareAuthenticator
 
 pytestmark = pytest.mark.local_only(reason="changes the settings of a control plane of its own")
-EARLIER = ("588f86bd", "b34ebe07", "b96e007e", "b1e2c373", "2fe7840f", "772cfd4c", "78ced0c6")
+EARLIER = (
+    "588f86bd",
+    "b34ebe07",
+    "b96e007e",
+    "b1e2c373",
+    "2fe7840f",
+    "772cfd4c",
+    "78ced0c6",
+    "47bd14f5",
+)
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 
 
