@@ -102,7 +102,7 @@ networkPolicy:
   # The addresses (CIDR) to which Countersign's pods may connect, besides DNS: the endpoints of the Service `kubernetes`, and your mail server or
   # proxy for notifications. [] allows all.
   apiServer: []
-# If the webhook's watches receive nothing from the API server for this long, it denies all protected changes.
+# If the webhook's watches receive nothing from the API server for this long, it denies all protected changes. Any watch that is silent or fails for this long makes `doctor` fail.
 staleAfter: 60s
 # Additional kinds that a namespace's ownerReferences may name, such as example.com/Tenant.
 namespaceOwners: []

@@ -67,6 +67,7 @@ class OperatorProcessHarness:
                 loops=(self.reconcile_loop,),
                 extensions=(OperatorExtension(task=IdleComponent().run),),
                 outage=IdleComponent(),
+                watch_health=IdleComponent(),
                 uninstall_handler=IdleComponent(),
             ),
         )

@@ -7,8 +7,10 @@ import pytest
 from fastapi.routing import iter_route_contexts
 
 from countersign.api.history import get_history_namespace
+from countersign.api.names import STOPPED_WATCHES_WARNING
 from countersign.app.webhook_wiring import build_webhook_app
 from tests.support.replicas import WebhookScenario
+from tests.support.webhook import build_admission_review
 
 PROBES = {"/livez", "/readyz", "/metrics"}
 
@@ -60,3 +62,20 @@ async def test_history_is_not_found_without_its_secret_path(app):
     paths = ["/history", "/history/guess", "/deletions", "/deletions/guess"]
     statuses = await post_invalid_body(app, paths, client_name="kube-apiserver")
     assert statuses == dict.fromkeys(paths, 404)
+
+
+async def test_answer_to_the_heartbeat_names_the_stopped_watches(story):
+    app = build_webhook_app(
+        story.add_replica().services, list_stopped_watches=lambda: ["roles (403)"]
+    )
+    connection = SimpleNamespace(
+        client_name="", record_activity=lambda: None, web=SimpleNamespace(draining=False)
+    )
+
+    async def serve(scope, receive, send):
+        await app({**scope, "state": {"connection": connection}}, receive, send)
+
+    dry = build_admission_review("allow").replace(b'"uid"', b'"dryRun": true, "uid"')
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(serve), base_url="http://x") as http:
+        answer = await http.post("/heartbeat", content=dry)
+    assert f"{STOPPED_WATCHES_WARNING}roles (403)" in answer.json()["response"]["warnings"]

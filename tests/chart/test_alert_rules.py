@@ -60,6 +60,7 @@ FAULTS = {
     "TooFewReviewers": {"countersign_environment_satisfiable": "0x120"},
     "UnreadableReviews": {"countersign_webhook_unreadable_total": "0+1x120"},
     "UpkeepLate": {"countersign_operator_last_success_timestamp_seconds": "60x120"},
+    "WatchStopped": {"countersign_watch_stopped": "1x120"},
     "WebhookUnreachable": {"countersign_webhook_unreachable": "1x120"},
 }
 # A process exports these counters only from their first increment on.

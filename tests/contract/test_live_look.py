@@ -19,6 +19,7 @@ from countersign.kube.client import (
     _build_status_error,
     _parse_response,
 )
+from countersign.kube.document import ALTERED
 from countersign.kube.errors import CannotDecideError
 from countersign.signatures.statement import compute_act_digest
 from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body
@@ -215,6 +216,25 @@ async def test_live_read_fails_on_an_unparsable_approval(look, world):
     memory = InMemoryCluster().snapshot()
     with pytest.raises(CannotDecideError):
         await ApiLiveReader(look._api, lambda: memory).read_live(ASKED, timeout=5)
+
+
+async def test_unreadable_reviewer_stops_only_the_request_that_they_may_have_rejected(look, world):
+    reader = ApiLiveReader(look._api, InMemoryCluster().snapshot)
+    world.create("reviewers", "odd", spec={"what": "ever"})
+    assert (await reader.read_live(ASKED, timeout=5)).snapshot.reviewers["odd"].keys == ()
+    rejection = {"reviewer": "odd", "decision": "Reject", "signature": "any"}
+    world.create("approvals", "x", spec={"changeRequest": ASKED.requests[0], **rejection})
+    with pytest.raises(CannotDecideError, match="may have rejected"):
+        await reader.read_live(ASKED, timeout=5)
+    await reader.read_live(LiveReadQuery(requests=("another",)), timeout=5)
+
+
+async def test_live_read_fails_on_an_altered_approval(look, world):
+    spec = {"reviewer": "bob", "decision": "Approve", "signature": "any"}
+    world.create("approvals", "x", spec={"changeRequest": ASKED.requests[0], **spec})
+    world.update("approvals", "x", lambda doc: doc["metadata"].update({ALTERED: "it is deep"}))
+    with pytest.raises(CannotDecideError, match="approvals/x: it is deep"):
+        await ApiLiveReader(look._api, InMemoryCluster().snapshot).read_live(ASKED, timeout=5)
 
 
 async def test_live_read_respects_its_timeout(look, server, monkeypatch):

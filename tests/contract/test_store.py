@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from countersign.api.names import LABEL_PROTECTED
 from countersign.api.types import Requester
 from countersign.api.v1alpha1 import render_change_request
 from countersign.cache.store import ClusterCache
@@ -15,6 +16,7 @@ from countersign.decision.queues import (
     build_requester_queue_key,
     list_queue_keys,
 )
+from countersign.kube.document import ALTERED
 from countersign.kube.errors import CannotDecideError
 from tests.support.contracts import ENVIRONMENT, IDENTITY
 from tests.support.objects import HOUR, KIRO, NOW, build_change_request
@@ -159,3 +161,37 @@ def test_cache_refuses_to_return_cluster_state_while_it_contains_an_unparsable_e
         store.snapshot()
     store.apply_watch_event("protectedenvironments", "DELETED", newer)
     assert "newer" not in store.snapshot().environments
+
+
+def cache_altered_object(plural, **parts):
+    world, store = InMemoryCluster(), ClusterCache("prod-eu-1")
+    for document in world.list_objects("namespaces"):
+        store.apply_watch_event("namespaces", "ADDED", document)
+    document = world.create(plural, "a", **parts)
+    document["metadata"][ALTERED] = "it is nested too deeply"
+    store.apply_watch_event(plural, "ADDED", document)
+    return store
+
+
+@pytest.mark.parametrize("plural", ["agentidentities", "protectedenvironments"])
+def test_altered_object_that_says_who_needs_approval_allows_no_decision(plural):
+    with pytest.raises(CannotDecideError, match="cannot read: a"):
+        cache_altered_object(plural, spec=build_spec(plural, "a", 0)).snapshot()
+
+
+def test_altered_reviewer_loses_its_keys_but_not_the_usernames_that_bar_a_sponsor():
+    spec = build_reviewer_spec("a")
+    reviewer = cache_altered_object("reviewers", spec=spec).snapshot().reviewers["a"]
+    assert (reviewer.keys, reviewer.confirming_keys, reviewer.teams) == ((), (), ())
+    assert reviewer.usernames == tuple(spec["usernames"])
+
+
+def test_altered_approval_grants_nothing():
+    store = cache_altered_object("approvals", spec=build_spec("approvals", "a", 0))
+    assert store.snapshot().approvals == {}
+
+
+def test_altered_namespace_stays_protected_and_matches_no_approval():
+    labels = {LABEL_PROTECTED: "agents"}
+    namespace = cache_altered_object("namespaces", labels=labels).snapshot().namespaces["a"]
+    assert (namespace.labels, namespace.digest) == (labels, "")

@@ -15,7 +15,7 @@ from countersign.cache import informer
 from countersign.cache.informer import Informer, WatchedState
 from countersign.cache.store import ClusterCache
 from countersign.kube.client import MAX_PAGE_OBJECTS
-from countersign.kube.document import get_string
+from countersign.kube.document import ALTERED, get_alteration, get_name, get_string
 from countersign.kube.errors import CannotDecideError
 from tests.contract._apis import NAMESPACES, RUBBISH, build_status_body, record_sleeps
 from tests.support.background import run_in_background
@@ -23,6 +23,8 @@ from tests.support.contracts import ENVIRONMENT, AdaptersUnderTest
 from tests.support.objects import NOW
 from tests.support.simulated_api import wait_until
 from tests.support.world import build_api_path
+
+BOOKMARK = b'{"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}\n'
 
 
 class JumpingClock:
@@ -62,9 +64,9 @@ async def test_cache_is_unusable_until_all_kinds_are_synced(api, server, world):
     server.queue_response("/reviewers", 500, build_status_body(500), times=5)
     site = AdaptersUnderTest(api, world=world)
     async with run_in_background(site.watches.run()):
-        await wait_until(lambda: len(site.watches.get_seconds_since_watch_responses()) == 5)
+        await wait_until(lambda: len(site.watches.synced_paths) == 5)
         assert "reviewers are not synced" in get_snapshot_error(site.state)
-        await wait_until(lambda: len(site.watches.get_seconds_since_watch_responses()) == 6)
+        await wait_until(lambda: len(site.watches.synced_paths) == 6)
         assert not get_snapshot_error(site.state)
 
 
@@ -191,12 +193,64 @@ async def test_broken_watch_resumes_from_its_last_resource_version(api, server, 
         )
 
 
-async def test_empty_watch_responses_do_not_keep_the_cache_fresh(api, server, world):
-    """A proxy that keeps returning an empty 200 must not make the cache look healthy."""
-    server.queue_response("watch=true", 200, b"", times=10**9)
-    async with AdaptersUnderTest(api, world=world, stale_after=1.0).running() as site:
-        await wait_until(lambda: "has received nothing" in get_snapshot_error(site.state))
-        assert len(server.asked) < 300, "and not as fast as the network carries it"
+@pytest.mark.parametrize(
+    ("pattern", "status", "body", "error"),
+    [
+        pytest.param("", 403, build_status_body(403), "", id="never synced"),
+        pytest.param("", 404, build_status_body(404), "", id="a core kind is not found"),
+        pytest.param(".*watch=true", 403, build_status_body(403), "", id="only lists work"),
+        pytest.param(".*watch=true", 200, b"", "ended a watch early", id="empty responses"),
+        pytest.param(".*watch=true", 200, BOOKMARK + b"{}\n", "malformed", id="after an event"),
+    ],
+)
+async def test_watch_that_keeps_failing_is_reported_until_it_recovers(
+    api, server, pattern, status, body, error
+):
+    server.queue_response(NAMESPACES + pattern, status, body, times=10**9)
+    clock = JumpingClock()
+    watches = Informer(api, clock, stale_after=3000)
+    watches.add_listener(NAMESPACES, lambda *_: None)
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: len(server.asked) > 3)
+        assert watches.list_stopped_watches() == [], "it has only just begun to fail"
+        clock.jump += 3001
+        asked = len(server.asked)
+        await wait_until(lambda: len(server.asked) > asked + 3)
+        [stopped] = watches.list_stopped_watches()
+        assert stopped.startswith("namespaces (")
+        assert error in stopped
+        assert watches.get_seconds_since_watch_responses()["namespaces"] > 3000
+        server.canned.clear()
+        await wait_until(lambda: server.watching == 1)
+        clock.jump += 1000
+        server.end_watches()
+        await wait_until(lambda: not watches.list_stopped_watches())
+
+
+async def test_watch_gets_past_an_event_that_it_cannot_read(api, server, world):
+    server.queue_response("watch=true", 200, b"rubbish\n", times=10**9)
+    clock, heard = JumpingClock(), list[str]()
+    watches = Informer(api, clock, stale_after=3000)
+    watches.add_listener(NAMESPACES, lambda _, document: heard.append(get_name(document)))
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: count_requests(server, watch=True) > 3)
+        assert count_requests(server, watch=False) == 1, "a short failure needs no list"
+        world.create("namespaces", "later")
+        clock.jump += 1001
+        await wait_until(lambda: "later" in heard)
+
+
+async def test_kind_that_the_cluster_does_not_serve_is_no_stopped_watch(api, server):
+    path, clock = "/apis/example.com/v1/things", JumpingClock()
+    server.queue_response(path, 404, build_status_body(404), times=10**9)
+    watches = Informer(api, clock, stale_after=3000)
+    watches.add_listener(path, lambda *_: None)
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: server.asked)
+        clock.jump += 3001
+        asked = len(server.asked)
+        await wait_until(lambda: len(server.asked) > asked + 1)
+        assert watches.list_stopped_watches() == []
 
 
 async def test_expired_watch_triggers_a_relist(api, server, world):
@@ -244,23 +298,44 @@ async def test_watches_that_end_early_are_reopened_with_a_delay(api, server, wor
     assert pauses[:4] == [0.02, 0.04, 0.05, 0.05]
 
 
-async def test_listener_exception_does_not_stop_the_watch(api, world):
-    """The collection counts as not synced until every listener has processed the object."""
-    site, is_broken, heard = AdaptersUnderTest(api, world=world), True, list[str]()
+async def test_object_on_which_a_listener_raises_harms_no_other_object_or_listener(api, world):
+    site, altered, heard = AdaptersUnderTest(api, world=world), list[str](), list[str]()
 
-    def listen(_, document):
-        if is_broken and document["metadata"]["name"] == "odd":
-            raise TypeError("odd")
-        heard.append(document["metadata"]["name"])
+    def fail_on_spec(_, document):
+        if get_alteration(document):
+            altered.append(get_name(document))
+        if get_string(document, "spec", "odd"):
+            raise TypeError("\x1b[2J" * 10_000)
 
-    site.watches.add_listener(NAMESPACES, listen)
+    def always_fail(_, document):
+        if get_name(document) == "odd":
+            raise RecursionError
+
+    site.watches.add_listener(NAMESPACES, fail_on_spec)
+    site.watches.add_listener(NAMESPACES, always_fail)
+    site.watches.add_listener(NAMESPACES, lambda _, document: heard.append(get_name(document)))
     async with site.running():
-        world.create("namespaces", "odd")
-        await wait_until(lambda: "odd" in site.watches.watch_errors_by_path.get(NAMESPACES, ""))
-        assert "namespaces are not synced" in get_snapshot_error(site.state)
-        is_broken = False
-        await wait_until(lambda: "odd" in heard and NAMESPACES in site.watches.synced_paths)
-        assert "odd" in site.state.snapshot().namespaces
+        world.create("namespaces", "odd", spec={"odd": "yes"})
+        world.create("namespaces", "later")
+        await wait_until(lambda: heard[-2:] == ["odd", "later"])
+        assert altered == ["odd"], "the listener must be able to assume the worst"
+        assert {"odd", "later"} <= site.state.snapshot().namespaces.keys()
+        [named] = site.watches.list_unreadable_objects()
+        assert named.startswith("namespaces odd (TypeError")
+        assert named.isprintable()
+        assert len(named) < 400
+        world.delete("namespaces", "odd")
+        await wait_until(lambda: not site.watches.list_unreadable_objects())
+
+
+async def test_objects_that_are_altered_or_unparsable_are_named(api, world):
+    world.create("reviewers", "odd", spec={"what": "ever"})
+    world.create("namespaces", "deep")
+    world.update("namespaces", "deep", lambda doc: doc["metadata"].update({ALTERED: "it is deep"}))
+    async with AdaptersUnderTest(api, world=world).running() as site:
+        namespace, reviewer = site.watches.list_unreadable_objects()
+    assert namespace == "namespaces deep (it is deep)"
+    assert reviewer.startswith("reviewers odd (")
 
 
 async def test_relist_notifies_listeners_only_of_changed_and_deleted_objects(api, server, world):
@@ -420,6 +495,20 @@ async def test_events_from_kopf_update_the_cache_and_a_relist_catches_missed_eve
         await wait_until(lambda: ("DELETED", "gone") in told)
 
 
+async def test_watch_of_kopf_has_stopped_while_it_misses_changes(api, server, world, monkeypatch):
+    clock = JumpingClock()
+    watches = Informer(api, clock, stale_after=3000, kopf_paths=[NAMESPACES])
+    monkeypatch.setattr(watches, "_watch_seconds", 0.02)
+    watches.add_listener(NAMESPACES, lambda *_: None)
+    shop = world.create("namespaces", "shop")
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: len(server.asked) > 2)
+        clock.jump += 3001
+        await wait_until(lambda: "kopf" in "".join(watches.list_stopped_watches()))
+        watches.handle_kopf_event(NAMESPACES, "MODIFIED", shop)
+        await wait_until(lambda: not watches.list_stopped_watches())
+
+
 async def test_relist_does_not_overwrite_events_received_meanwhile(api, world):
     """Otherwise an agent that is registered during a list would be missing until the next list."""
     told = []
@@ -456,16 +545,16 @@ async def test_operator_cache_resyncs_namespaces_when_a_selector_uses_a_new_labe
     watches = Informer(api, JumpingClock(), stale_after=30)
     state = WatchedState(watches, ClusterCache("c"), whole=True)
     async with run_in_background(watches.run()):
-        await wait_until(lambda: len(watches.get_seconds_since_watch_responses()) == 6)
+        await wait_until(lambda: len(watches.synced_paths) == 6)
         server.queue_response(NAMESPACES, 429, build_status_body(429), times=3)
         world.create(
             "protectedenvironments",
             "gold",
             spec={**ENVIRONMENT, "namespaces": {"selector": {"matchLabels": {"new": "key"}}}},
         )
-        await wait_until(lambda: len(watches.get_seconds_since_watch_responses()) == 5)
+        await wait_until(lambda: len(watches.synced_paths) == 5)
         assert "namespaces are not synced" in get_snapshot_error(state)
-        await wait_until(lambda: len(watches.get_seconds_since_watch_responses()) == 6)
+        await wait_until(lambda: len(watches.synced_paths) == 6)
         assert "gold" in state.snapshot().environments
 
 

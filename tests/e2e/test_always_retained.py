@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from countersign.api.status import read_condition
 from tests.compatibility import released
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
@@ -51,6 +52,52 @@ def retaining_namespace(cluster, run):
         yield name
     finally:
         cluster.api.request("DELETE", path("protectedenvironments", name))
+
+
+@pytest.mark.nightly(reason="it restarts the operator twice, and waits for a watch to go stale")
+def test_stopped_watch_fails_doctor_and_recovers_without_a_restart(cluster, disks, run):
+    role = path("clusterroles", "countersign-operator")
+    rules = cluster.api.get(role)["rules"]
+    without_pvcs = [
+        {**rule, "resources": [r for r in rule["resources"] if r != "persistentvolumeclaims"]}
+        for rule in rules
+    ]
+
+    def wait_for_retained(status):
+        def has_status():
+            found = cluster.api.get(path("protectedenvironments", name))["status"]
+            return read_condition(found, "VolumesRetained").status == status
+
+        waiting.until(has_status, f"VolumesRetained was to be {status}", timeout=60)
+
+    def passes_doctor():
+        return (
+            ShellUser.at(cluster.paths, "alice", disks).run("kubectl countersign doctor").code == 0
+        )
+
+    cluster.stop_operator()
+    cluster.start_operator(COUNTERSIGN_STALE_AFTER="6s")
+    try:
+        with retaining_namespace(cluster, run) as name:
+            wait_for_retained("True")
+            assert "stay for 7d" in run("doctor")
+            cluster.api.patch(role, {"rules": without_pvcs})
+            wait_for_retained("Unknown")
+            said = run("doctor", code=1)
+            assert "have stopped: persistentvolumeclaims (" in said
+            assert "forbidden" in said
+            assert "stay for 7d" not in said
+            assert "countersign_watch_stopped 1.0" in cluster.operator_metrics()
+            cluster.api.patch(role, {"rules": rules})
+            wait_for_retained("True")
+            Disk(cluster, disks, name)  # It waits until the new volume is retained.
+            waiting.until(passes_doctor, "doctor was to pass again", timeout=60)
+            assert "countersign_watch_stopped 0.0" in cluster.operator_metrics()
+    finally:
+        cluster.api.patch(role, {"rules": rules})
+        cluster.stop_operator()
+        cluster.start_operator()
+        cluster.wait_in_force()
 
 
 def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_countersign_is_down(

@@ -84,10 +84,7 @@ class AdaptersUnderTest:
         following = asyncio.create_task(self.watches.run())
         try:
             await wait_until(
-                lambda: (
-                    len(self.watches.get_seconds_since_watch_responses())
-                    == len(ClusterCache.list_cached_resources())
-                )
+                lambda: len(self.watches.synced_paths) == len(ClusterCache.list_cached_resources())
             )
             yield self
         finally:

@@ -51,7 +51,15 @@ class ManualWatches:
     listeners: defaultdict[str, list[Callable[[str, JsonObject], None]]] = field(
         default_factory=lambda: defaultdict(list)
     )
+    stopped: list[str] = field(default_factory=list)
+    unreadable: list[str] = field(default_factory=list)
     _heard: int = 0
+
+    def list_stopped_watches(self) -> list[str]:
+        return self.stopped
+
+    def list_unreadable_objects(self) -> list[str]:
+        return self.unreadable
 
     def add_listener(
         self, path: str, listener: Callable[[str, JsonObject], None], **_: object
@@ -164,6 +172,7 @@ class OperatorHarness:
         self.history_webhook = by_type[HistoryWebhookReconciler]
         self.tampering = by_type[LockdownReconciler]
         self.outage = parts.outage
+        self.watch_health = parts.watch_health
         incidents = count()
         self.tampering._new_incident_id = lambda: f"incident-{next(incidents)}"
         [self.postures] = [each.task.__self__ for each in parts.extensions if each.task]

@@ -37,6 +37,14 @@ groups:
       summary: '{{ $labels.pod }} has received nothing about {{ $labels.resource }} for {{ $value | humanizeDuration }}'
       description: After 60 s (staleAfter), this pod denies all protected changes. Check its connection to the API server.
       runbook: docs/operations.md#countersignmemorystale
+  - alert: CountersignWatchStopped
+    expr: max(countersign_watch_stopped) == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: 'One of Countersign''s watches has stopped'
+      description: 'New volumes may not be retained, and new permissions not be noticed. kubectl countersign doctor names the resource and the error.'
+      runbook: docs/operations.md#countersignwatchstopped
   - alert: CountersignDecisionNotRecorded
     expr: sum by (pod) (increase(countersign_decisions_unrecorded_total[5m])) > 0
     labels: {severity: critical}

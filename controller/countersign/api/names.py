@@ -171,6 +171,10 @@ The operator uses this entry to check that the API server can reach the webhook.
 """
 HEARTBEAT_RESPONSE: Final = "countersign: the webhook answers"
 """The admission warning that the webhook returns for a heartbeat request."""
+STOPPED_WATCHES_WARNING: Final = "countersign: these watches have stopped: "
+"""Begins a further warning in that response, if a watch of the webhook has stopped."""
+WATCH_STOPPED: Final = "WatchStopped"
+"""The reason of every condition that reports a stopped watch (operator/watch_health.py)."""
 
 
 def derive_cluster_name(kube_system_uid: str) -> str:

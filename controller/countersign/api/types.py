@@ -148,6 +148,8 @@ class Reviewer:
     keys: tuple[ReviewerKey, ...] = ()
     confirming_keys: tuple[ReviewerKey, ...] = ()
     """Keys with which this person confirms their own requests. They approve nobody else's."""
+    is_unreadable: bool = False
+    """Whether the object could not be parsed, so that its keys and teams are left out."""
     known_as: frozenset[str] = field(init=False, repr=False, compare=False)
     """The casefolded usernames (usernames.py), for checks that restrict this person."""
 

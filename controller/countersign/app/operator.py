@@ -69,6 +69,7 @@ async def _run_as_leader_until_stopped(
         "lease": operator.lease.keep_renewing(),
         "watches": operator.watches.run(),
         "events": operator.events.run(),
+        "watch health": operator.watch_health.run(),
         "upkeep": _run_reconcile_loops(operator),
         "farewell": operator.uninstall_handler.run(),
     }

@@ -58,6 +58,7 @@ from countersign.operator.reports import Notification
 from countersign.operator.stored_log import LogExpiryReconciler, build_log_stored_condition
 from countersign.operator.suspensions import SuspensionReconciler
 from countersign.operator.uninstall import UninstallHandler
+from countersign.operator.watch_health import WatchHealthReporter
 from countersign.operator.webhook_probe import WebhookHealthReconciler
 from countersign.rbac.objects import build_rbac_path as rbac_path
 from countersign.rbac.privileged_cache import PrivilegedAccountTracker
@@ -79,6 +80,7 @@ class OperatorComponents:
     owners: Sequence[OwnerTracker]
     loops: tuple[ReconcileLoop, ...]
     outage: WebhookHealthReconciler
+    watch_health: WatchHealthReporter
     uninstall_handler: UninstallHandler
     extensions: tuple[OperatorExtension, ...]
 
@@ -236,6 +238,7 @@ def build_operator(
             _build_agent_suspension_loop(context, notify),
         ),
         outage=outage,
+        watch_health=WatchHealthReporter(context, outage.describe_stopped_watches),
         uninstall_handler=_build_uninstall_handler(context),
         extensions=extensions,
     )

@@ -56,7 +56,7 @@ def build_webhook(settings: Settings) -> WebhookComponents:
     metrics = PrometheusMetrics(version=VERSION)
     metrics.register_gauge(
         "countersign_state_age_seconds",
-        "Seconds since the last sign of life of each kind's watch.",
+        "Seconds for which each kind's watch has been silent or failing.",
         "resource",
         watches.get_seconds_since_watch_responses,
     )
@@ -126,6 +126,7 @@ async def _serve_webhook(settings: Settings) -> int:
         parts.services,
         [parts.certificate.check_readiness, parts.api_server_probe.ready],
         parts.stored_log.get_failure,
+        parts.watches.list_stopped_watches,
     )
     web = HttpServer(app, parts.certificate.context, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET

@@ -129,6 +129,7 @@ def build_webhook_app(
     services: WebhookServices,
     readiness_checks: Sequence[Callable[[], str]] = (),
     get_log_failure: Callable[[], str] = str,
+    list_stopped_watches: Callable[[], list[str]] = list,
 ) -> FastAPI:
     metrics = services.context.metrics
     extensions = services.extensions
@@ -138,7 +139,7 @@ def build_webhook_app(
             build_decision_router(services.review, metrics),
             *(router for each in extensions for router in each.routers),
             build_label_router(services.labeller),
-            build_heartbeat_router(get_log_failure),
+            build_heartbeat_router(get_log_failure, list_stopped_watches),
         ],
         metrics,
         readiness_checks=[services.review.check_readiness, *readiness_checks],

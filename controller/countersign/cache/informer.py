@@ -6,6 +6,9 @@ From it, the webhook and the operator know the state of the cluster, and how sta
 Watches are short, and the server ends them on schedule, so a dead connection is noticed by then at
 the latest. See the API concepts "Efficient detection of changes" and "Watch bookmarks"
 (https://kubernetes.io/docs/reference/using-api/api-concepts/).
+
+A watch has *stopped* if it has been silent, or has kept failing, for longer than `stale_after`. A
+failing watch lists its collection again, so it gets past an event that it cannot read.
 """
 
 import asyncio
@@ -14,27 +17,50 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import aclosing
 from functools import partial
-from typing import Final
+from traceback import format_tb
+from typing import Final, NamedTuple
 
 from countersign.api.names import API_ROOT
 from countersign.cache.store import ClusterCache
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import Api, ApiError, Clock, GoneError
-from countersign.kube.document import JsonObject, get_mapping, get_namespaced_name, get_string
+from countersign.kube.api import Api, ApiError, Clock, GoneError, NotFoundError
+from countersign.kube.document import (
+    ALTERED,
+    JsonObject,
+    get_alteration,
+    get_mapping,
+    get_name,
+    get_namespaced_name,
+    get_string,
+)
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
+from countersign.presentation.printable import sanitize_line
 
 _log = logging.getLogger(__name__)
 
 _INITIAL_BACKOFF: Final = 0.2
 _MAX_BACKOFF: Final = 5.0
 _WATCHES_PER_STALE_PERIOD: Final = 3
+_MAX_TEXT_LENGTH: Final = 320  # of an error or a name in a report
+_ALWAYS_SERVED: Final = ("/api/v1/", API_ROOT)
 _EVENT_TYPES: Final = frozenset({"ADDED", "MODIFIED", "DELETED", "BOOKMARK"})
 
 Listener = Callable[[str, JsonObject], None]
 """A callback that receives the event type (ADDED, MODIFIED or DELETED) and the object.
 
 For a deletion that the watch missed, the object has only its name and namespace.
+
+If a listener raises, it gets the event again with only the object's metadata, marked as altered
+(kube/document.py). It must then assume the worst about that object.
 """
+
+
+class _Failure(NamedTuple):
+    """The failures of a watch since it last ran until its scheduled end."""
+
+    first_at: float
+    last_at: float
+    error: str
 
 
 class Informer:
@@ -64,7 +90,15 @@ class Informer:
         The list may have an older version of them.
         """
         self._needed_whole: set[str] = set()
+        self._watch_seconds = max(1, int(stale_after / _WATCHES_PER_STALE_PERIOD))
+        self._synced: set[str] = set()
+        # Until the first response, it is the time at which the watch started.
         self._last_contact: dict[str, float] = {}
+        self._failures: dict[str, _Failure] = {}
+        # The latest resourceVersion that kopf has sent for each collection.
+        self._kopf_versions: defaultdict[str, int] = defaultdict(int)
+        # Why an object cannot be read, by path and `namespace/name`.
+        self._unreadable: dict[tuple[str, str], str] = {}
         # The resourceVersion at which each watch resumes. A path that has none is listed again.
         self._versions: dict[str, str] = {}
         self._tasks = asyncio.TaskGroup()
@@ -80,14 +114,15 @@ class Informer:
 
     @property
     def synced_paths(self) -> Collection[str]:
-        return self._last_contact.keys()
+        return self._synced
 
     def handle_kopf_event(self, path: str, event: str, document: JsonObject) -> None:
         """Passes kopf's event to the listeners, unless they know this or a later version."""
         key = get_namespaced_name(document)
-        version = get_string(document, "metadata", "resourceVersion")
+        version = parse_resource_version(get_string(document, "metadata", "resourceVersion"))
+        self._kopf_versions[path] = max(version, self._kopf_versions[path])
         known = self._object_versions[path].get(key, "")
-        if parse_resource_version(version) > parse_resource_version(known):
+        if version > parse_resource_version(known):
             self._updated_by_kopf[path].add(key)
             self._notify_listeners(path, event, document)
 
@@ -97,7 +132,7 @@ class Informer:
         With `mark_unsynced`, `check` fails until that is done.
         """
         if mark_unsynced:
-            self._last_contact.pop(path, None)
+            self._synced.discard(path)
         # Forget the versions, so that every object counts as changed. The keys reveal deletions.
         self._object_versions[path] = dict.fromkeys(self._object_versions[path], "")
         self._versions.pop(path, None)
@@ -108,6 +143,7 @@ class Informer:
     async def run(self) -> None:
         async with self._tasks:
             for path in self._listeners:
+                self._last_contact[path] = self._clock.monotonic()
                 self._start_watch_task(path)
 
     def _start_watch_task(self, path: str) -> None:
@@ -118,21 +154,42 @@ class Informer:
     async def wait_for_first_sync(self) -> None:
         """Returns once the first list of every collection has succeeded or failed."""
         while (  # noqa: ASYNC110  # Polling is acceptable here: it lasts only briefly, at startup
-            not self._listeners.keys()
-            <= self._last_contact.keys() | self.watch_errors_by_path.keys()
+            not self._listeners.keys() <= self._synced | self.watch_errors_by_path.keys()
         ):
             await asyncio.sleep(0.02)
 
     def get_seconds_since_watch_responses(self) -> Mapping[str, float]:
-        """The seconds since the last response from the API server for each resource, by its plural.
+        """For how long each watch has been silent or failing, by its resource's plural."""
+        return {_plural_from_path(path): age for path, age in self._measure_outages().items()}
 
-        Resources that were never fully listed are missing.
-        """
+    def list_stopped_watches(self) -> list[str]:
+        """The resource and the error of each watch that has stopped."""
+        stopped = []
+        for path, age in self._measure_outages().items():
+            if age > self._stale_after:
+                failure = self._failures.get(path)
+                error = failure.error if failure else "it receives nothing"
+                stopped.append(f"{_plural_from_path(path)} ({_shorten(error)})")
+        return stopped
+
+    def _measure_outages(self) -> dict[str, float]:
         now = self._clock.monotonic()
-        return {
-            _plural_from_path(path): now - contact_time
-            for path, contact_time in self._last_contact.items()
-        }
+        outages = {path: now - contact for path, contact in self._last_contact.items()}
+        for path, failure in self._failures.items():
+            outages[path] = max(outages[path], failure.last_at - failure.first_at)
+        return outages
+
+    def list_unreadable_objects(self) -> list[str]:
+        """The resource, the name and the reason for each object that cannot be read in full."""
+        return sorted(self._unreadable.values())
+
+    def report_unreadable(self, path: str, document: JsonObject, reason: str) -> None:
+        """Logs the object, and lists it until its next event."""
+        key = get_namespaced_name(document)
+        if (path, key) not in self._unreadable:
+            text = f"{_plural_from_path(path)} {_shorten(key.lstrip('/'))} ({_shorten(reason)})"
+            self._unreadable[path, key] = text
+            _log.error("cannot read %s", text)
 
     def check(self, paths: Collection[str]) -> None:
         """Raises CannotDecideError if a collection is not synced.
@@ -140,7 +197,7 @@ class Informer:
         It also raises if the watch of a collection was silent for too long.
         """
         for path in paths:
-            if path not in self._last_contact:
+            if path not in self._synced:
                 raise CannotDecideError(f"{_plural_from_path(path)} are not synced yet.")
         silent = min(paths, key=lambda path: self._last_contact[path])
         age = self._clock.monotonic() - self._last_contact[silent]
@@ -158,16 +215,15 @@ class Informer:
                     await self._list_collection(path)
                 await self._watch_collection(path)
                 self.watch_errors_by_path.pop(path, None)
+                self._failures.pop(path, None)
                 pause = _INITIAL_BACKOFF
                 logged_fault = ""
             except Exception as error:  # noqa: BLE001  # One bad object must not crash the process
                 is_bug = not isinstance(error, ApiError | MalformedObjectError)
-                if is_bug:
-                    # A listener missed an object, so `check` fails until the next list.
-                    self._last_contact.pop(path, None)
-                if is_bug or isinstance(error, GoneError):
+                self._record_failure(path, error)
+                silence = self._clock.monotonic() - self._last_contact[path]
+                if is_bug or isinstance(error, GoneError) or silence > self._watch_seconds:
                     self._versions.pop(path, None)
-                self.watch_errors_by_path[path] = str(error) or repr(error)
                 if self.watch_errors_by_path[path] != logged_fault:
                     logged_fault = self.watch_errors_by_path[path]
                     _log.warning(
@@ -175,6 +231,19 @@ class Informer:
                     )
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, _MAX_BACKOFF)
+
+    def _record_failure(self, path: str, error: Exception) -> None:
+        now = self._clock.monotonic()
+        self.watch_errors_by_path[path] = str(error) or repr(error)
+        earlier = self._failures.pop(path, None)
+        if isinstance(error, NotFoundError) and not path.startswith(_ALWAYS_SERVED):
+            # This cluster does not serve the kind. That is an answer, and no failure.
+            self._synced.discard(path)
+            self._versions.pop(path, None)
+            self._last_contact[path] = now
+        else:
+            first_at = earlier.first_at if earlier else now
+            self._failures[path] = _Failure(first_at, now, self.watch_errors_by_path[path])
 
     async def _list_collection(self, path: str) -> None:
         """Lists a collection, and notifies the listeners of new, changed and deleted objects.
@@ -201,6 +270,7 @@ class Informer:
             )
         self.watch_errors_by_path.pop(path, None)
         self._record_api_server_response_time(path)
+        self._synced.add(path)
         self._versions[path] = version
 
     def _dispatch_changed_objects(self, path: str, objects: Iterable[JsonObject]) -> Iterator[str]:
@@ -215,10 +285,14 @@ class Informer:
                 self._notify_listeners(path, "MODIFIED", document)
 
     async def _watch_collection(self, path: str) -> None:
-        seconds = max(1, int(self._stale_after / _WATCHES_PER_STALE_PERIOD))
+        seconds = self._watch_seconds
         if path in self.kopf_paths:
             await asyncio.sleep(seconds)
             del self._versions[path]
+            # kopf reports no errors, but by now it must have sent what the last list found.
+            known = map(parse_resource_version, self._object_versions[path].values())
+            if max(known, default=0) > self._kopf_versions[path]:
+                raise MalformedObjectError("kopf's watch has missed a change")
             return
         begun = self._clock.monotonic()
         watching = self._api.watch(
@@ -256,16 +330,20 @@ class Informer:
         )
 
     def _notify_listeners(self, path: str, event: str, document: JsonObject) -> None:
+        key = get_namespaced_name(document)
+        self._unreadable.pop((path, key), None)
+        if alteration := get_alteration(document):
+            self.report_unreadable(path, document, alteration)
         for listener in self._listeners[path]:
-            listener(event, document)
-        # Store the object's resourceVersion only after all listeners have run: if a listener fails,
-        # the next relist notifies them again.
+            if error := _call_listener(listener, event, document):
+                self.report_unreadable(path, document, error)
+                metadata = {**get_mapping(document, "metadata"), ALTERED: "it cannot be processed"}
+                _call_listener(listener, event, {"metadata": metadata})
         if event == "DELETED":
-            self._object_versions[path].pop(get_namespaced_name(document), None)
+            self._object_versions[path].pop(key, None)
+            self._unreadable.pop((path, key), None)
         else:
-            self._object_versions[path][get_namespaced_name(document)] = get_string(
-                document, "metadata", "resourceVersion"
-            )
+            self._object_versions[path][key] = get_string(document, "metadata", "resourceVersion")
 
     def _record_api_server_response_time(self, path: str) -> None:
         self._last_contact[path] = self._clock.monotonic()
@@ -298,6 +376,23 @@ class WatchedState:
     def _apply_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
         if self._store.apply_watch_event(plural, event, document):
             self._watches.resync(get_collection_path("namespaces"), mark_unsynced=self._whole)
+        if error := self._store.get_parse_error(plural, get_name(document)):
+            self._watches.report_unreadable(get_collection_path(plural), document, error)
+
+
+def _call_listener(listener: Listener, event: str, document: JsonObject) -> str:
+    """Returns the listener's error, or ""."""
+    try:
+        listener(event, document)
+    except Exception as error:  # noqa: BLE001  # One object must not stop the watch for everybody
+        # The error's own text may quote the object, so `report_unreadable` shortens and logs it.
+        _log.error("a listener failed:\n%s", "".join(format_tb(error.__traceback__)))
+        return repr(error)
+    return ""
+
+
+def _shorten(text: str) -> str:
+    return sanitize_line(text[:_MAX_TEXT_LENGTH])
 
 
 def get_collection_path(plural: str) -> str:

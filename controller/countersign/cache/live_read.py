@@ -23,11 +23,22 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from functools import partial
+from itertools import chain
 from typing import Any, Final, TypeVar
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import API_ROOT
-from countersign.api.types import Approval, ChangeRequest, Meta, Namespace, Target
+from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import (
+    Approval,
+    ChangeRequest,
+    Meta,
+    Namespace,
+    Reviewer,
+    Target,
+)
+from countersign.cache.store import parse_or_raise
 from countersign.cache.targets import (
     ApiTargetReader,
     build_namespace_path,
@@ -59,15 +70,10 @@ K = TypeVar("K")
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
-class _ConfigKind:
-    plural: str
-    parse: Callable[[JsonObject], Any]
-
-
-_IDENTITIES: Final = _ConfigKind("agentidentities", wire.parse_agent_identity)
-_REVIEWERS: Final = _ConfigKind("reviewers", wire.parse_reviewer)
-_ENVIRONMENTS: Final = _ConfigKind("protectedenvironments", wire.parse_environment)
+_parse_change_request: Final[Callable[[JsonObject], ChangeRequest]] = partial(
+    parse_or_raise, "changerequests"
+)
+_parse_approval: Final[Callable[[JsonObject], Approval]] = partial(parse_or_raise, "approvals")
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +125,11 @@ class ApiLiveReader(ApiTargetReader):
         async with asyncio.timeout(timeout), asyncio.TaskGroup() as tasks:
             start = tasks.create_task
             cached = self._get_cached()
-            identities = start(self._list_config(_IDENTITIES, cached.identities, timeout))
-            reviewers = start(self._list_config(_REVIEWERS, cached.reviewers, timeout))
-            environments = start(self._list_config(_ENVIRONMENTS, cached.environments, timeout))
+            identities = start(self._list_config("agentidentities", cached.identities, timeout))
+            reviewers = start(self._list_config("reviewers", cached.reviewers, timeout))
+            environments = start(
+                self._list_config("protectedenvironments", cached.environments, timeout)
+            )
             names = dict.fromkeys(query.requests)
             requests = {name: start(self._get_change_request(name, timeout)) for name in names}
             approvals = {name: start(self._list_approvals(name, timeout)) for name in names}
@@ -152,6 +160,7 @@ class ApiLiveReader(ApiTargetReader):
             for request, its_approvals in task.result():
                 live_requests[request.meta.name] = request
                 live_approvals[request.meta.name] = its_approvals
+        _check_rejections_are_verifiable(live_approvals, reviewers.result())
         if all_requests:
             index = all_requests.result()
         else:
@@ -183,24 +192,25 @@ class ApiLiveReader(ApiTargetReader):
             )
 
     async def _list_config(
-        self, kind: _ConfigKind, cached: Mapping[str, Any], timeout: float
+        self, plural: str, cached: Mapping[str, Any], timeout: float
     ) -> Mapping[str, Any]:
         """All objects of a kind, by name. Only those that differ from the cache are fetched."""
-        path = f"{API_ROOT}/{kind.plural}"
+        path = f"{API_ROOT}/{plural}"
         page = await self._api.get(path, accept=METADATA_ONLY, timeout=timeout)
         metas = [wire.parse_meta(item) for item in parse_complete_list(page)]
         # Copy the up-to-date cached objects now, because the cache changes while the outdated ones
         # are fetched.
         unchanged = {meta.name: cached[meta.name] for meta in metas if _is_cached(meta, cached)}
         changed = [meta.name for meta in metas if meta.name not in unchanged]
+        parse = partial(parse_or_raise, plural)
         fetched = await asyncio.gather(
-            *(self._get_or_none(f"{path}/{name}", kind.parse, timeout) for name in changed)
+            *(self._get_or_none(f"{path}/{name}", parse, timeout) for name in changed)
         )
         return unchanged | {name: each for name, each in zip(changed, fetched, strict=True) if each}
 
     async def _get_change_request(self, name: str, timeout: float) -> ChangeRequest | None:
         return await self._get_or_none(
-            f"{API_ROOT}/changerequests/{name}", wire.parse_change_request, timeout
+            f"{API_ROOT}/changerequests/{name}", _parse_change_request, timeout
         )
 
     async def _list_earlier_deletions(
@@ -215,7 +225,7 @@ class ApiLiveReader(ApiTargetReader):
         while True:
             page = await self._api.get(f"{API_ROOT}/changerequests", query=query, timeout=timeout)
             items, next_page = parse_list_page(page)
-            parsed = map(wire.parse_change_request, items)
+            parsed = map(_parse_change_request, items)
             requests += [each for each in parsed if _deletes_earlier_object(each, target)]
             if not next_page:
                 break
@@ -239,15 +249,16 @@ class ApiLiveReader(ApiTargetReader):
             raise CannotDecideError(
                 f"there are more than {_MAX_APPROVALS_LISTED} approvals of {request_name}, which is too many to check."
             )
-        return tuple(wire.parse_approval(item) for item in parse_complete_list(page))
+        return tuple(_parse_approval(item) for item in parse_complete_list(page))
 
     async def _get_namespace(self, name: str, timeout: float) -> Namespace | None:
-        return await self._get_or_none(build_namespace_path(name), wire.parse_namespace, timeout)
+        parse = partial(parse_or_raise, "namespaces")
+        return await self._get_or_none(build_namespace_path(name), parse, timeout)
 
     async def _list_all_requests(self, timeout: float) -> _RequestIndex:
         requests, approvals = await asyncio.gather(
-            self._list_objects(f"{API_ROOT}/changerequests", wire.parse_change_request, timeout),
-            self._list_objects(f"{API_ROOT}/approvals", wire.parse_approval, timeout),
+            self._list_objects(f"{API_ROOT}/changerequests", _parse_change_request, timeout),
+            self._list_objects(f"{API_ROOT}/approvals", _parse_approval, timeout),
         )
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}
@@ -269,6 +280,19 @@ class ApiLiveReader(ApiTargetReader):
 
 def _get_results(tasks: Mapping[K, asyncio.Task[T]]) -> dict[K, T]:
     return {key: task.result() for key, task in tasks.items()}
+
+
+def _check_rejections_are_verifiable(
+    approvals: Mapping[str, Sequence[Approval]], reviewers: Mapping[str, Reviewer]
+) -> None:
+    """Raises CannotDecideError, since a rejection without its reviewer's keys would not count."""
+    for approval in chain.from_iterable(approvals.values()):
+        reviewer = reviewers.get(approval.reviewer)
+        is_unverified = approval.verdict is ReviewerVerdict.REJECT and not approval.counted
+        if is_unverified and reviewer and reviewer.is_unreadable:
+            raise CannotDecideError(
+                f"it cannot read the Reviewer {approval.reviewer}, who may have rejected {approval.change_request}."
+            )
 
 
 def _deletes_earlier_object(request: ChangeRequest, target: Target) -> bool:

@@ -6,7 +6,6 @@ once. It is rebuilt when an AgentIdentity, a Reviewer or a ProtectedEnvironment 
 has its own indexes of these. A change of kube-system, the cluster's identity, rebuilds it too.
 """
 
-import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import lru_cache
@@ -24,19 +23,30 @@ from countersign.api.types import (
     Approval,
     ChangeRequest,
     Cluster,
+    Meta,
     Namespace,
     ProtectedEnvironment,
+    Reviewer,
 )
 from countersign.decision.passkeys import WebUiConfig
 from countersign.decision.queues import RequestQueues
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, get_name
-from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.kube.document import (
+    JsonObject,
+    get_alteration,
+    get_list,
+    get_mapping,
+    get_name,
+    get_owner_uids,
+    get_string,
+    get_string_map,
+    get_uid,
+    is_terminating,
+)
+from countersign.kube.errors import CannotDecideError, CountersignError, MalformedObjectError
 from countersign.signatures.statement import compute_act_digest, render_text_to_sign
 
 T = TypeVar("T")
-
-_log = logging.getLogger(__name__)
 
 _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
     "agentidentities": wire.parse_agent_identity,
@@ -46,9 +56,10 @@ _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
     "approvals": wire.parse_approval,
     "namespaces": wire.parse_namespace,
 }
-# These kinds say who needs approval and who may approve, so there is no snapshot while one of their
-# objects cannot be parsed. An unparsable object of another kind is only left out.
-_CRITICAL_RESOURCES: Final = ("agentidentities", "reviewers", "protectedenvironments")
+# These kinds say who needs approval, so there is no snapshot while one of their objects cannot be
+# parsed. For the other kinds, see `parse_or_substitute`.
+_CRITICAL_RESOURCES: Final = ("agentidentities", "protectedenvironments")
+_INDEXED_RESOURCES: Final = (*_CRITICAL_RESOURCES, "reviewers")
 _CLUSTER_NAMESPACE: Final = "kube-system"
 _CACHED_ANNOTATIONS: Final = (ANNOTATION_CREATED_BY, ANNOTATION_ENVIRONMENTS)
 _MAX_ANNOTATION_LENGTH: Final = 4096  # More than the operator writes into `environments`
@@ -68,7 +79,7 @@ class ClusterCache:
         self._cluster_name = cluster_name
         self._web_ui = web_ui
         self._objects: dict[str, dict[str, Any]] = {plural: {} for plural in _PARSERS}
-        self._unreadable: dict[str, set[str]] = {plural: set() for plural in _PARSERS}
+        self._unreadable: dict[str, dict[str, str]] = {plural: {} for plural in _PARSERS}
         self._rounds: dict[str, tuple[ChangeRequest, ...]] = {}
         self._approvals: dict[str, tuple[Approval, ...]] = {}
         self._queues = RequestQueues()
@@ -91,9 +102,13 @@ class ClusterCache:
         self._remove_object(plural, name)
         if event != "DELETED":
             self._add_object(plural, name, document)
-        if plural in _CRITICAL_RESOURCES or (plural == "namespaces" and name == _CLUSTER_NAMESPACE):
+        if plural in _INDEXED_RESOURCES or (plural == "namespaces" and name == _CLUSTER_NAMESPACE):
             self._snapshot = None
         return len(self._cached_label_keys) > keys_before
+
+    def get_parse_error(self, plural: str, name: str) -> str:
+        """Why the object cannot be parsed, or ""."""
+        return self._unreadable[plural].get(name, "")
 
     def snapshot(self) -> Snapshot:
         """The current view of the cache.
@@ -133,13 +148,12 @@ class ClusterCache:
         return Cluster(self._cluster_name or derive_cluster_name(uid), uid)
 
     def _add_object(self, plural: str, name: str, document: JsonObject) -> None:
-        try:
-            parsed = _PARSERS[plural](document)
-        except CountersignError as error:
-            _log.error("cannot read %s/%s: %s", plural, name, error)
-            self._unreadable[plural].add(name)
-            return
+        parsed, error = parse_or_substitute(plural, document)
+        if error:
+            self._unreadable[plural][name] = error
         match parsed:
+            case None:
+                return
             case Namespace():
                 parsed = self._trim_namespace(parsed)
             case ProtectedEnvironment(selector=selector):
@@ -169,7 +183,7 @@ class ClusterCache:
         return replace(namespace, labels=labels, annotations=annotations)
 
     def _remove_object(self, plural: str, name: str) -> None:
-        self._unreadable[plural].discard(name)
+        self._unreadable[plural].pop(name, None)
         match self._objects[plural].pop(name, None):
             case ChangeRequest() as request:
                 _remove_from_index(self._rounds, compute_act_digest(request), name)
@@ -178,6 +192,45 @@ class ClusterCache:
                 _remove_from_index(self._approvals, approval.change_request, name)
             case _:
                 pass
+
+
+def parse_or_substitute(plural: str, document: JsonObject) -> tuple[Any, str]:
+    """Returns the parsed object and "", or else a substitute that grants nothing and the error.
+
+    A Namespace keeps its labels, so it stays protected. A Reviewer keeps only its usernames, which
+    bar a sponsor from approving. The other kinds have no substitute, so theirs is None.
+    """
+    try:
+        error = get_alteration(document)
+        if not error:
+            return _PARSERS[plural](document), ""
+    except CountersignError as rejection:
+        error = str(rejection)
+    except Exception as bug:  # noqa: BLE001  # Otherwise the object would count as absent
+        error = repr(bug)
+    meta = Meta(
+        get_name(document),
+        get_uid(document),
+        get_string(document, "metadata", "resourceVersion"),
+        get_mapping(document, "metadata").get("generation", 0),
+        deleting=is_terminating(document),
+    )
+    if plural == "namespaces":
+        labels = get_string_map(document, "metadata", "labels")
+        annotations = get_string_map(document, "metadata", "annotations")
+        return Namespace(meta, labels, annotations, "", frozenset(get_owner_uids(document))), error
+    if plural == "reviewers":
+        names = [name for name in get_list(document, "spec", "usernames") if isinstance(name, str)]
+        return Reviewer(meta, tuple(names), is_unreadable=True), error
+    return None, error
+
+
+def parse_or_raise(plural: str, document: JsonObject) -> Any:
+    """The parsed object or its substitute. Raises MalformedObjectError if there is neither."""
+    parsed, error = parse_or_substitute(plural, document)
+    if parsed is None:
+        raise MalformedObjectError(f"it cannot read {plural}/{get_name(document)}: {error}")
+    return parsed
 
 
 def _compact_change_request(request: ChangeRequest) -> ChangeRequest:

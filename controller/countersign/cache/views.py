@@ -33,8 +33,8 @@ class CachedState(Protocol):
     def snapshot(self) -> Snapshot:
         """The current view of the cache.
 
-        Raises CannotDecideError while it is unsynced or stale, or cannot parse a Reviewer, an
-        AgentIdentity or a ProtectedEnvironment.
+        Raises CannotDecideError while it is unsynced or stale, or cannot parse an AgentIdentity or
+        a ProtectedEnvironment.
         """
 
 

@@ -13,8 +13,8 @@ from countersign.api.v1alpha1 import (
     parse_agent_identity,
     parse_environment,
     parse_namespace,
-    parse_reviewer,
 )
+from countersign.cache.store import parse_or_raise
 from countersign.cli.kubectl import KubectlClient, list_if_allowed, run_concurrently
 from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.identify import Agent
@@ -70,7 +70,7 @@ def build_snapshot(
     return Snapshot(
         Cluster(name="", uid=""),
         identities={get_name(each): parse_agent_identity(each) for each in identities},
-        reviewers={get_name(each): parse_reviewer(each) for each in reviewers},
+        reviewers={get_name(each): parse_or_raise("reviewers", each) for each in reviewers},
         environments={get_name(each): parse_environment(each) for each in environments},
         namespaces={get_name(each): parse_namespace(each) for each in namespaces},
     )

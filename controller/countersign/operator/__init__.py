@@ -12,8 +12,8 @@ run only in the leader (`leader_election.py`):
    segments of the decision log (`stored_log.py`).
 3. The third verifies, reports and ends the suspensions of agents (`suspensions.py`).
 
-Outside the loops, `handlers.py` passes kopf's watch events to the cache, and `uninstall.py` writes
-the last conditions when Countersign is uninstalled.
+Outside the loops, `handlers.py` passes kopf's watch events to the cache, `watch_health.py` reports
+stopped watches, and `uninstall.py` writes the last conditions when Countersign is uninstalled.
 
 A reconciler describes what it reports with the types in `reports.py`. `status.py` writes a status,
 which `truncate.py` fits to the CRD's limits. `events.py` records Events, and `metrics.py` has the

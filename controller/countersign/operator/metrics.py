@@ -42,6 +42,10 @@ class OperatorMetrics:
             "countersign_webhook_unreachable",
             "1 while the API server gets no answer from the webhook.",
         )
+        self._watch_stopped = gauge(
+            "countersign_watch_stopped",
+            "1 while a watch has been silent or failing for longer than staleAfter.",
+        )
         self._history_unwritable = gauge(
             "countersign_history_unwritable", "1 while a test write to the history fails."
         )
@@ -136,6 +140,9 @@ class OperatorMetrics:
 
     def set_webhook_unreachable(self, is_unreachable: bool) -> None:
         self._unreachable.set(1 if is_unreachable else 0)
+
+    def set_watch_stopped(self, is_stopped: bool) -> None:
+        self._watch_stopped.set(1 if is_stopped else 0)
 
     def set_history_unwritable(self, is_unwritable: bool) -> None:
         self._history_unwritable.set(1 if is_unwritable else 0)

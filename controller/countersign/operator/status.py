@@ -3,9 +3,14 @@
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import Any
+from dataclasses import replace
+from typing import Any, Final
 
-from countersign.api.names import API_ROOT
+from countersign.api.advance_retention import RELEASED_VOLUMES, VOLUMES_RETAINED
+from countersign.api.names import API_ROOT, WATCH_STOPPED
+from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.status import read_conditions
+from countersign.api.types import Meta
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
 from countersign.kube.document import (
     JsonObject,
@@ -21,6 +26,19 @@ from countersign.kube.times import render_time
 from countersign.operator.reports import Condition, StatusReport
 from countersign.operator.truncate import truncate_status
 
+WATCH_DEPENDENT_CONDITIONS: Final = {
+    "protectedenvironments": (
+        "InForce",
+        "Satisfiable",
+        "DataOwnersKnown",
+        HISTORY_WRITABLE,
+        VOLUMES_RETAINED,
+        RELEASED_VOLUMES,
+    ),
+    "agentidentities": ("InForce", "Held"),
+}
+"""The conditions that are not True while a watch has stopped, by plural."""
+
 
 class StatusWriter:
     """Writes status reports, and skips those that change nothing."""
@@ -34,6 +52,9 @@ class StatusWriter:
         # is written even if it equals the cache.
         self._unconfirmed: set[str] = set()
         self._is_closed = False
+        self.watch_fault = ""
+        """While this is set, every write withdraws what depends on the watches, with this message.
+        """
 
     def handle_watch_event(self, plural: str, event: str, document: JsonObject) -> None:
         """Updates the cache from a watch event on one of our custom resources."""
@@ -48,6 +69,13 @@ class StatusWriter:
         """The status of an object as last seen or written; empty if it has none."""
         seen_uid, status = self._seen[plural].get(name, ("", b"{}"))
         return parse_json(status) if seen_uid == uid else {}
+
+    def list_cached_objects(self, plural: str) -> list[Meta]:
+        """The objects of a kind, each with the generation that its status describes."""
+        return [
+            Meta(name, uid, generation=parse_json(status).get("observedGeneration", 0))
+            for name, (uid, status) in self._seen[plural].items()
+        ]
 
     def _cache_status(self, plural: str, name: str, uid: str, status: JsonObject) -> None:
         self._seen[plural][name] = (uid, render_canonical_json(status).encode())
@@ -73,6 +101,8 @@ class StatusWriter:
     async def _write(self, status_update: StatusReport) -> bool:
         meta = status_update.meta
         old = self.get_cached_status(status_update.plural, meta.name, meta.uid)
+        if self.watch_fault:
+            status_update = self._withdraw_claims(old, status_update)
         new = truncate_status(
             status_update.plural,
             {
@@ -104,6 +134,22 @@ class StatusWriter:
         self._unconfirmed.discard(meta.uid)
         self.handle_watch_event(status_update.plural, "MODIFIED", answer)
         return True
+
+    def _withdraw_claims(self, old_status: JsonObject, report: StatusReport) -> StatusReport:
+        """Turns the stored and the reported conditions that depend on watches from True to Unknown."""
+        claims = {
+            kind: each.status == "True" or each.reason == WATCH_STOPPED
+            for kind, each in read_conditions(old_status).items()
+        }
+        claims |= {each.type: bool(each.holds) for each in report.conditions}
+        conditions = {each.type: each for each in report.conditions}
+        for kind in WATCH_DEPENDENT_CONDITIONS.get(report.plural, ()):
+            if claims.get(kind) and kind not in report.removed:
+                conditions[kind] = Condition(kind, None, WATCH_STOPPED, self.watch_fault)
+        fields = dict(report.fields)
+        if "strongerAccounts" in {**old_status, **fields}:
+            fields["strongerAccounts"] = None
+        return replace(report, conditions=tuple(conditions.values()), fields=fields)
 
     def _merge_conditions(
         self, old_status: JsonObject, status_update: StatusReport

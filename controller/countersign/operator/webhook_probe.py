@@ -6,6 +6,7 @@ server's reason why there is none.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Collection
 from typing import Final, Protocol
 
@@ -16,6 +17,7 @@ from countersign.api.names import (
     GROUP,
     HEARTBEAT,
     HEARTBEAT_RESPONSE,
+    STOPPED_WATCHES_WARNING,
 )
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import ApiError, Clock, NotFoundError
@@ -33,6 +35,7 @@ FAILURE_THRESHOLD: Final = 2
 A single one may be a replica that just stopped.
 """
 
+_REMEMBERED_ANSWERS: Final = 6  # Each comes from one replica, and the next may be a healthy one's.
 _PATH: Final = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}/status"
 _TIMEOUT: Final = 5.0  # this timeout is longer than the API server waits for the webhook
 _WEBHOOK_FAILURE_MARKER: Final = f'failed calling webhook "{HEARTBEAT}.{GROUP}"'
@@ -51,13 +54,13 @@ def _build_not_enforcing_condition(reason: str, message: str) -> Condition:
     return Condition("InForce", holds=False, reason=reason, message=message)
 
 
-def _find_log_failure(warnings: Collection[str]) -> str:
-    """Why the webhook cannot store its decision log, as it says in a warning; or "".
+def _find_failure(warnings: Collection[str], prefix: str) -> str:
+    """What the webhook says in the warning that begins with `prefix`; or "".
 
     `warnings` are HTTP headers, in which the text is quoted.
     """
     for warning in warnings:
-        if failure := warning.partition(NOT_STORED_WARNING)[2]:
+        if failure := warning.partition(prefix)[2]:
             return failure.removesuffix('"').replace('\\"', '"')
     return ""
 
@@ -88,6 +91,7 @@ class WebhookHealthReconciler:
         self._failures = 0
         self._since = ""
         self._was_in_force: bool | None = None
+        self._stopped_watches = deque[str](maxlen=_REMEMBERED_ANSWERS)
         self.log_failure = ""
         """Why the replica that answered last cannot store its decision log, or ""."""
         self.condition = _build_not_enforcing_condition(
@@ -96,6 +100,10 @@ class WebhookHealthReconciler:
         )
         """The `InForce` condition for each environment whose admission objects have been written.
         """
+
+    def describe_stopped_watches(self) -> str:
+        """The watches that a replica has recently reported as stopped, or ""."""
+        return next(filter(None, self._stopped_watches), "")
 
     async def run(self) -> None:
         while True:
@@ -111,7 +119,8 @@ class WebhookHealthReconciler:
         """
         try:
             warnings = await self._api.collect_dry_run_warnings(_PATH, timeout=_TIMEOUT)
-            self.log_failure = _find_log_failure(warnings)
+            self.log_failure = _find_failure(warnings, NOT_STORED_WARNING)
+            self._stopped_watches.appendleft(_find_failure(warnings, STOPPED_WATCHES_WARNING))
             fault = (
                 ""
                 if any(HEARTBEAT_RESPONSE in warning for warning in warnings)

@@ -20,7 +20,12 @@ from fastapi import APIRouter, Response
 from fastapi import Request as HttpRequest
 
 from countersign.api.log_segment import NOT_STORED_WARNING
-from countersign.api.names import AGENT_RULES_PATH, HEARTBEAT, HEARTBEAT_RESPONSE
+from countersign.api.names import (
+    AGENT_RULES_PATH,
+    HEARTBEAT,
+    HEARTBEAT_RESPONSE,
+    STOPPED_WATCHES_WARNING,
+)
 from countersign.decision import denial
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -97,7 +102,9 @@ def build_label_router(labeller: Labeller) -> APIRouter:
     return router
 
 
-def build_heartbeat_router(get_log_failure: Callable[[], str] = str) -> APIRouter:
+def build_heartbeat_router(
+    get_log_failure: Callable[[], str] = str, list_stopped_watches: Callable[[], list[str]] = list
+) -> APIRouter:
     """`get_log_failure` says why this replica cannot store its decision log, or returns ""."""
     router = create_admission_review_router()
 
@@ -112,6 +119,8 @@ def build_heartbeat_router(get_log_failure: Callable[[], str] = str) -> APIRoute
         if failure := get_log_failure():
             # The API server discards a warning with a control character.
             warnings.append(NOT_STORED_WARNING + sanitize_line(failure)[:_MAX_FAILURE_LENGTH])
+        if stopped := list_stopped_watches():
+            warnings.append(STOPPED_WATCHES_WARNING + ", ".join(stopped)[:_MAX_FAILURE_LENGTH])
         answer = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED, warnings=tuple(warnings))
         if not review.dry_run:
             answer = denial.deny_on_internal_error("only dry runs are answered here.")

@@ -815,3 +815,24 @@ def test_unregistered_agent_that_may_delete_fails(subject, verb, fails):
     cluster.answers[build_dry_run_arguments("agents")] = KubectlError(HELD, HELD)
     failed = get_messages(collect_findings(cluster, NOW), FindingState.FAILED)
     assert [each.endswith(": agents/q.") for each in failed] == ([True] if fails else [])
+
+
+def test_doctor_fails_once_for_a_stopped_watch_and_names_unreadable_objects():
+    stopped = {"status": "Unknown", "reason": "WatchStopped", "message": "Stopped: roles (403)."}
+    conditions = [
+        GOOD,
+        {"type": "VolumesRetained", **stopped},
+        {"type": "WatchesRunning", **stopped, "status": "False"},
+        {"type": "ObjectsReadable", "status": "False", "message": "Unreadable: reviewers odd."},
+    ]
+    cluster = build_cluster(
+        build_environment("shop", {"conditions": conditions}),
+        build_object("Reviewer", "odd", {"what": "ever"}),
+    )
+    findings = collect_findings(cluster, NOW)
+    assert get_messages(findings, FindingState.FAILED) == [
+        "environment shop: Stopped: roles (403)."
+    ]
+    assert "environment shop: Unreadable: reviewers odd." in get_messages(
+        findings, FindingState.CHECK
+    )

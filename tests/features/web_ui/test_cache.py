@@ -16,6 +16,7 @@ from countersign.features.web_ui.session import (
     build_sign_in_text,
     create_session_cookie,
 )
+from countersign.kube.document import ALTERED
 from countersign.kube.times import render_time
 from countersign.presentation.batches import group_into_batches
 from countersign.signatures.passkey import PasskeyAssertion
@@ -180,3 +181,11 @@ def test_approval_signature_cannot_be_used_to_sign_in(ui_cache):
         build_sshsig_payload(build_sign_in_text(HOST, at), APPROVE)
     )
     assert create_session_cookie(ui_cache, HOST, at, PasskeyAssertion(*approved), NOW) == ""
+
+
+def test_altered_reviewer_cannot_sign_in(ui_cache):
+    assert ui_cache.list_all_passkeys()
+    document = build_reviewer_document()
+    document["metadata"][ALTERED] = "it is nested too deeply"
+    ui_cache.handle_reviewer_event("MODIFIED", document)
+    assert not ui_cache.list_all_passkeys()

@@ -15,7 +15,7 @@ from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
 from countersign.api.history import get_history_namespace
-from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
+from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL, WATCH_STOPPED
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.status_types import ReportedBypass, StatusCondition
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
@@ -77,6 +77,7 @@ _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
     "WritesFail": f"exempt Countersign from the policy or quota named above, or repair its permissions with helm upgrade: {MANUAL}reference/decision-log.md#the-stored-log",
+    "ObjectsReadable": f"correct or delete these objects: {MANUAL}operations.md#an-object-cannot-be-read",
     "Held": _RETRY_REMEDY,
     "GroupsUnknown": f"check that neither its groups nor your cloud give it a permission that bypasses Countersign: {MANUAL}agents/ci.md#register-the-agent",
     "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}security/check-for-bypasses.md#what-the-operator-cannot-see",
@@ -315,7 +316,7 @@ def _check_status_conditions(
     """
     names_by_finding: dict[Finding, list[str]] = {}
     for view in objects:
-        for finding in _list_status_findings(view, kind_label):
+        for finding in dict.fromkeys(_list_status_findings(view, kind_label)):
             names_by_finding.setdefault(finding, []).append(view.name)
     for finding, names in names_by_finding.items():
         if kind_label == "environment" or finding.state is not FindingState.OK:
@@ -345,6 +346,9 @@ def _convert_condition_to_finding(
     condition_type: str, condition: StatusCondition
 ) -> Finding | None:
     """Returns None for a condition that another check reports."""
+    if condition.reason == WATCH_STOPPED:
+        remedy = f"remove the cause of that error: {MANUAL}operations.md#countersignwatchstopped"
+        return Finding(FindingState.FAILED, condition.message, remedy)
     if condition_type == HISTORY_WRITABLE:
         return None  # `check_history_writable` reports this condition
     good_status = "False" if condition_type in _GOOD_IF_FALSE else "True"

@@ -11,7 +11,8 @@ from typing import Final, NamedTuple, TypeVar
 
 from countersign.api.outcomes import Outcome
 from countersign.api.retention import Retention
-from countersign.kube.document import JsonObject, get_list, get_name, get_string
+from countersign.api.v1alpha1 import parse_reviewer
+from countersign.kube.document import JsonObject, get_alteration, get_list, get_name, get_string
 from countersign.kube.times import parse_time, render_time
 from countersign.presentation.change_requests import TRUNCATION_PATTERN, drop_superseded_requests
 from countersign.presentation.details import format_status_message
@@ -123,7 +124,7 @@ class WebUiCache:
         self._waiting.pop(name, None)
         # remove and re-insert the request, so that the dict stays ordered by last change
         self._entries.pop(name, None)
-        if event == "DELETED":
+        if event == "DELETED" or get_alteration(document):
             return
         request = parse_change_request_view(document)
         self.cluster = self.cluster or request.cluster
@@ -135,7 +136,8 @@ class WebUiCache:
         name = get_name(document)
         self._passkeys.pop(name, None)
         self._names.pop(name, None)
-        if event != "DELETED":
+        if event != "DELETED" and not get_alteration(document):
+            parse_reviewer(document)  # It raises for an invalid Reviewer, who must not sign in.
             self._passkeys[name] = tuple(self._parse_passkeys(name, document))
             self._names[name] = frozenset(
                 map(str.lower, (name, *get_list(document, "spec", "usernames")))

@@ -37,6 +37,8 @@ async def _serve_web_ui(settings: Settings) -> int:
         watches.add_listener(path, listener)
 
     def explain_not_ready() -> str:
+        if stopped := watches.list_stopped_watches():
+            return f"these watches have stopped: {', '.join(stopped)}"
         try:
             watches.check(followed)
         except CannotDecideError as error:

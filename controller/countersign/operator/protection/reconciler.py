@@ -177,6 +177,9 @@ def _build_can_sign_condition(reviewer: Reviewer, now: datetime) -> Condition:
             reason="HasKey",
             message=f"Can approve with these keys: {', '.join(key.name for key in valid_keys)}.",
         )
+    if reviewer.is_unreadable:
+        message = "Countersign cannot read this Reviewer, so its keys do not count. The operator's log says why."
+        return Condition("CanSign", holds=False, reason="Unreadable", message=message)
     if reviewer.keys:
         return Condition(
             "CanSign",
