@@ -1,12 +1,15 @@
 """The privilege-escalation rules deny agents, and do not affect anybody else."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
+from countersign.agent_rules.permissions import BINDING_DENIAL, evaluate_role_binding
 from countersign.agent_rules.rule import RuleFilterInputs
 from countersign.api.names import GROUP
 from countersign.api.types import Mode
+from countersign.kube.document import ALTERED
 from countersign.rbac.privileged_accounts import (
     ALL_ACCOUNTS,
     BASELINE_PRIVILEGED_ACCOUNTS,
@@ -733,6 +736,11 @@ class TestRbacWrites:
         )
         assert_allowed_everywhere(build_binding_request("none", APP))
         assert_allowed_everywhere(build_binding_request("strong"))
+
+    def test_agents_cannot_write_a_binding_of_a_privileged_role_that_cannot_be_read(self):
+        unreadable = {"metadata": {"name": "b", ALTERED: "it is nested too deeply"}}
+        context = SimpleNamespace(request=SimpleNamespace(object=unreadable))
+        assert evaluate_role_binding(context) == BINDING_DENIAL
 
     def test_agents_cannot_bind_a_cluster_role_where_it_grants_dangerous_permissions(self):
         def build_binding_request(name, place):

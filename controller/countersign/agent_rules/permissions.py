@@ -13,7 +13,7 @@ from countersign.api.types import Target
 from countersign.decision.identify import Agent, get_service_account_namespace
 from countersign.decision.request import Request, UserInfo
 from countersign.kube.cel import quote_string
-from countersign.kube.document import get_list, get_string
+from countersign.kube.document import get_alteration, get_list, get_string
 from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, has_field_changed
 from countersign.rbac.assess import build_service_account_groups
 from countersign.rbac.bypasses import RbacPermission
@@ -71,6 +71,8 @@ def evaluate_role(context: RuleContext) -> Finding:
 def evaluate_role_binding(context: RuleContext) -> Finding:
     """Deny a binding that makes its new subjects privileged, unless all are registered agents."""
     request = context.request
+    if get_alteration(request.object):  # Its role and its subjects are not known.
+        return BINDING_DENIAL
     gives = find_most_severe_permission_of_role(
         parse_role(context.related_object or {})[1],
         (*_list_dangerous_permissions(context), *TAKEOVER_PERMISSIONS),

@@ -4,6 +4,7 @@ Other RBAC changes cannot change an agent's posture.
 """
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from countersign.api.types import AgentIdentity
 from countersign.api.usernames import casefold_username
@@ -70,13 +71,27 @@ class AgentRbacIndex:
                     for role, rules in self._roles.items()
                     if not role.namespace or role in self._bound
                 },
-                sorted(self._bindings, key=lambda binding: (binding.namespace, binding.name)),
+                sorted(
+                    map(self._select_agent_subjects, self._bindings),
+                    key=lambda binding: (binding.namespace, binding.name),
+                ),
             )
         return self._rbac
 
     def _has_agent_subject(self, binding: Binding) -> bool:
         return not self._groups.isdisjoint(binding.groups) or any(
-            casefold_username(user) in self._usernames
-            or any(matches_username_pattern(each, user) for each in self._globs)
-            for user in binding.users
+            map(self._is_agent_username, binding.users)
+        )
+
+    def _select_agent_subjects(self, binding: Binding) -> Binding:
+        """`Rbac` indexes every subject, and a binding may have tens of thousands of others."""
+        return replace(
+            binding,
+            users=tuple(filter(self._is_agent_username, binding.users)),
+            groups=tuple(group for group in binding.groups if group in self._groups),
+        )
+
+    def _is_agent_username(self, username: str) -> bool:
+        return casefold_username(username) in self._usernames or any(
+            matches_username_pattern(each, username) for each in self._globs
         )

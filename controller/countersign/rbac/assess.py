@@ -277,8 +277,11 @@ def _check_if_agent_can_use_bypass(
             scopes.append(scope)
             requests.append(request)
 
-    is_denied_despite_rbac = bypass.direct and all(
-        access_review_results.get(request) is False for request in requests
+    # For a widened rule, the review has asked about all objects, and not about the named ones.
+    is_denied_despite_rbac = (
+        bypass.direct
+        and all(access_review_results.get(request) is False for request in requests)
+        and not any(scope.is_widened for scope in scopes)
     )
     if not scopes or is_denied_despite_rbac:
         return _check_if_other_authorizer_opens_bypass(bypass, access_review_results)

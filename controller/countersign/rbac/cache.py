@@ -14,8 +14,8 @@ from countersign.rbac.objects import (
     COLLECTIONS,
     ROLES,
     build_rbac_path,
-    parse_binding,
-    parse_role,
+    parse_binding_for_cache,
+    parse_role_for_cache,
 )
 
 _PATHS: Final = [build_rbac_path(plural) for plural in COLLECTIONS]
@@ -96,7 +96,7 @@ class RbacCache:
                 subscriber(change)
 
     def _apply_role_event(self, event: str, document: JsonObject) -> RoleChange | None:
-        role, rules = parse_role(document)
+        role, rules = parse_role_for_cache(document)
         old = self._roles.pop(role, ())
         if event == "DELETED":
             rules = ()
@@ -106,7 +106,7 @@ class RbacCache:
 
     def _apply_binding_event(self, event: str, document: JsonObject) -> BindingChange | None:
         old = self._bindings.pop((get_namespace(document), get_name(document)), None)
-        new = None if event == "DELETED" else parse_binding(document)
+        new = None if event == "DELETED" else parse_binding_for_cache(document)
         if new is not None:
             self._bindings[new.namespace, new.name] = new
         return None if new == old else BindingChange(old, new)

@@ -23,6 +23,8 @@ class PolicyRule:
     groups: frozenset[str]
     resources: frozenset[str]
     names: frozenset[str] = frozenset()
+    is_widened: bool = False
+    """Whether the stored rule may allow less, because its names or the role are not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +45,11 @@ class Binding:
     """Empty for a ClusterRoleBinding."""
     name: str
     role: RoleRef
-    users: tuple[str, ...] = ()
+    users: Sequence[str] = ()
     """The bound usernames, including those of ServiceAccounts."""
-    groups: tuple[str, ...] = ()
+    groups: Sequence[str] = ()
+    is_widened: bool = False
+    """Whether the stored binding may grant less, because it could not be read."""
 
     def __str__(self) -> str:
         kind, where = (
@@ -88,6 +92,8 @@ class PermissionScope:
     names: frozenset[str]
     """Empty if the permission covers all objects."""
     binding: Binding
+    is_widened: bool = False
+    """Whether the permission may cover only some objects, whose names are not known."""
 
 
 Roles: TypeAlias = Mapping[RoleRef, Sequence[PolicyRule]]
@@ -123,10 +129,13 @@ class Rbac:
         Each binding counts once.
         """
         bindings = {id(binding): binding for binding in self._find_bindings(users, groups)}
+        # Unpack each role only once, however many bindings it has.
+        roles = {binding.role for binding in bindings.values()}
+        rules = {role: tuple(self.get_rules(role)) for role in roles}
         return tuple(
             Grant(binding.namespace, rule, binding)
             for binding in bindings.values()
-            for rule in self._roles.get(binding.role, ())
+            for rule in rules[binding.role]
         )
 
     def _find_bindings(self, users: Iterable[str], groups: Iterable[str]) -> Iterator[Binding]:
@@ -150,7 +159,7 @@ def find_permission_scopes(
     of_everything = f"*/{subresource}" if slash else resource
     return tuple(
         [
-            PermissionScope(grant.namespace, rule.names, grant.binding)
+            PermissionScope(grant.namespace, rule.names, grant.binding, rule.is_widened)
             for grant in grants
             if (verb in (rule := grant.rule).verbs or ANY in rule.verbs)
             and (

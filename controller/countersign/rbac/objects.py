@@ -1,24 +1,42 @@
 """Parses roles and bindings (rbac.authorization.k8s.io/v1), and keeps only what decisions need.
 
-Agents can write very large ones. An oversized role is treated as allowing everything, and an
-oversized binding as applying to everybody.
+A role that could not be read as it is stored allows everything, and such a binding applies to
+everybody. The caches hold a compact form, which never allows less than the stored object.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from sys import intern
 from typing import Any, Final
 
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
-from countersign.kube.document import JsonObject, get_list, get_name, get_namespace, get_string
+from countersign.kube.document import (
+    JsonObject,
+    get_alteration,
+    get_list,
+    get_name,
+    get_namespace,
+    get_string,
+)
 from countersign.rbac.evaluate import ANY, Binding, PolicyRule, RoleRef
+from countersign.rbac.packed import pack_if_long
 
 GROUP: Final = "rbac.authorization.k8s.io"
 ROLES: Final = ("clusterroles", "roles")
 BINDINGS: Final = ("clusterrolebindings", "rolebindings")
 COLLECTIONS: Final = (*ROLES, *BINDINGS)
-_MAX_CHARACTERS: Final = 100_000  # a size limit for the RBAC objects that are cached, in characters
-_ALLOW_ALL_RULE: Final = PolicyRule(frozenset({ANY}), frozenset({ANY}), frozenset({ANY}))
+UNREADABLE_RULE: Final = PolicyRule(
+    frozenset({ANY}), frozenset({ANY}), frozenset({ANY}), is_widened=True
+)
+"""The only rule of a role that could not be read."""
+# The memory for all `resourceNames` of one role, which is enough for about 200 names.
+_MAX_CACHED_NAME_BYTES: Final = 24 * 1024
+_BYTES_PER_NAME: Final = 100  # besides its characters
+_MAX_SHARED_SET_CHARACTERS: Final = 512
+
+_RuleFields = tuple[list[str], list[str], list[str], list[str], bool]
+"""The fields of a PolicyRule as JSON."""
 
 
 def build_rbac_path(plural: str) -> str:
@@ -28,24 +46,23 @@ def build_rbac_path(plural: str) -> str:
 def parse_role(document: JsonObject) -> tuple[RoleRef, tuple[PolicyRule, ...]]:
     """Parse the resource rules of a Role or ClusterRole, and drop those for non-resource URLs."""
     ref = RoleRef(intern(get_namespace(document)), get_name(document))
-    parts = (
-        get_list(rule, part)
+    if get_alteration(document):
+        return ref, (UNREADABLE_RULE,)
+    return ref, tuple(map(_build_rule, _read_rules(document, drop_names=False)))
+
+
+def parse_role_for_cache(document: JsonObject) -> tuple[RoleRef, Sequence[PolicyRule]]:
+    """Like `parse_role`, but if the role has too many names, its rules cover all names."""
+    if get_alteration(document):
+        return parse_role(document)
+    size = sum(
+        len(name) + _BYTES_PER_NAME
         for rule in get_list(document, "rules")
-        for part in ("verbs", "apiGroups", "resources", "resourceNames")
+        for name in _read_strings(rule, "resourceNames")
     )
-    if _exceeds_size_limit(value for part in parts for value in part):
-        return ref, (_ALLOW_ALL_RULE,)
-    rules = tuple(
-        PolicyRule(
-            _parse_string_set(rule, "verbs"),
-            _parse_string_set(rule, "apiGroups"),
-            _parse_string_set(rule, "resources"),
-            _parse_string_set(rule, "resourceNames"),
-        )
-        for rule in get_list(document, "rules")
-        if get_list(rule, "resources")
-    )
-    return ref, rules
+    rules = _read_rules(document, drop_names=size > _MAX_CACHED_NAME_BYTES)
+    ref = RoleRef(intern(get_namespace(document)), get_name(document))
+    return ref, pack_if_long(rules, _build_rule)
 
 
 def parse_binding(document: JsonObject) -> Binding:
@@ -61,20 +78,32 @@ def parse_binding(document: JsonObject) -> Binding:
         kind, _INVALID_NAMESPACE
     )
     subjects = get_list(document, "subjects")
-    if _exceeds_size_limit(
-        get_string(subject, part) for subject in subjects for part in ("name", "namespace")
-    ):
-        subjects = ({"kind": "Group", "name": "system:authenticated"},)
+    role = RoleRef(role_namespace, intern(name))
+    is_altered = bool(get_alteration(document))
+    if is_altered:
+        subjects = (*subjects, {"kind": "Group", "name": "system:authenticated"})
+        if not name:
+            role = RoleRef("", "cluster-admin")
     return Binding(
         namespace=namespace,
         name=get_name(document),
-        role=RoleRef(role_namespace, intern(name)),
+        role=role,
         users=tuple(_parse_usernames(subjects, namespace)),
         groups=tuple(
             intern(get_string(subject, "name"))
             for subject in subjects
             if get_string(subject, "kind") == "Group"
         ),
+        is_widened=is_altered,
+    )
+
+
+def parse_binding_for_cache(document: JsonObject) -> Binding:
+    binding = parse_binding(document)
+    return replace(
+        binding,
+        users=pack_if_long(binding.users, intern),
+        groups=pack_if_long(binding.groups, intern),
     )
 
 
@@ -94,20 +123,32 @@ def _parse_usernames(subjects: Sequence[Any], namespace: str) -> list[str]:
     return users
 
 
-def _exceeds_size_limit(values: Iterable[str]) -> bool:
-    """Whether all values together are too long.
+def _read_rules(role: JsonObject, *, drop_names: bool) -> Iterator[_RuleFields]:
+    for rule in get_list(role, "rules"):
+        if get_list(rule, "resources"):
+            is_widened = drop_names and bool(get_list(rule, "resourceNames"))
+            yield (
+                _read_strings(rule, "verbs"),
+                _read_strings(rule, "apiGroups"),
+                _read_strings(rule, "resources"),
+                [] if is_widened else _read_strings(rule, "resourceNames"),
+                is_widened,
+            )
 
-    Each counts one more than its length, since an object may have hundreds of thousands of empty
-    values.
-    """
-    remaining = _MAX_CHARACTERS
-    return any((remaining := remaining - 1 - len(value)) < 0 for value in values)
+
+def _read_strings(rule: Any, key: str) -> list[str]:
+    return [value for value in get_list(rule, key) if isinstance(value, str)]
 
 
-def _parse_string_set(rule: Any, key: str) -> frozenset[str]:
-    return _intern_set(
-        frozenset(intern(value) for value in get_list(rule, key) if isinstance(value, str))
-    )
+def _build_rule(fields: _RuleFields) -> PolicyRule:
+    verbs, groups, resources, names = map(_build_set, fields[:4])
+    return PolicyRule(verbs, groups, resources, names, is_widened=fields[4])
+
+
+def _build_set(values: Sequence[str]) -> frozenset[str]:
+    if len(values) + sum(map(len, values)) > _MAX_SHARED_SET_CHARACTERS:
+        return frozenset(values)
+    return _intern_set(frozenset(map(intern, values)))
 
 
 @lru_cache(maxsize=256)

@@ -10,6 +10,7 @@ from countersign.api.names import GROUP
 from countersign.decision.lockout import People
 from countersign.rbac.cache import RbacCache
 from countersign.rbac.evaluate import Binding, Grant, RoleRef, Roles, find_permission_scopes
+from countersign.rbac.objects import UNREADABLE_RULE
 
 _REVIEWER_ROLE: Final = RoleRef("", "countersign-reviewer")
 
@@ -26,10 +27,16 @@ def read_people(cache: RbacCache) -> People:
 
 
 def find_people(roles: Roles, bindings: Sequence[Binding]) -> People:
-    """Whoever may use break-glass counts as an administrator."""
-    cluster_wide = [binding for binding in bindings if not binding.namespace]
+    """Whoever may use break-glass counts as an administrator.
+
+    An unreadable role or binding makes nobody one, since administrators are exempt from a check.
+    """
+    cluster_wide = [each for each in bindings if not each.namespace and not each.is_widened]
     grants = (
-        Grant("", rule, binding) for binding in cluster_wide for rule in roles.get(binding.role, ())
+        Grant("", rule, binding)
+        for binding in cluster_wide
+        for rule in roles.get(binding.role, ())
+        if rule is not UNREADABLE_RULE
     )
     scopes = find_permission_scopes(grants, "break-glass", GROUP, "protectedenvironments")
     reviewing = [binding for binding in cluster_wide if binding.role == _REVIEWER_ROLE]

@@ -8,7 +8,7 @@ tokens, the pods that run as them, and the roles that would make another account
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import cache, lru_cache, partial
 from typing import Final
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
@@ -400,8 +400,10 @@ def find_privileged_accounts(
     for rank, permission in enumerate(permissions):
         ranks.setdefault(permission, rank)
     privileged_roles: dict[RoleRef, PrivilegedRole] = {}
+    # Many roles have the same rules.
+    classify = cache(partial(find_most_severe_permission_of_role, permissions=permissions))
     for ref, rules in roles.items():
-        if role := find_most_severe_permission_of_role(tuple(rules), permissions):
+        if role := classify(tuple(rules)):
             privileged_roles[ref] = role
 
     # 2. Find the ServiceAccounts that the bindings of these roles make privileged.
@@ -468,14 +470,10 @@ def _select_namespaced_roles(
     return frozenset(selected)
 
 
-@lru_cache(maxsize=1024)
 def find_most_severe_permission_of_role(
-    rules: tuple[PolicyRule, ...], permissions: tuple[RbacPermission, ...]
+    rules: Iterable[PolicyRule], permissions: tuple[RbacPermission, ...]
 ) -> PrivilegedRole | None:
-    """Return the most severe of `permissions` that the role grants, or None if it grants none.
-
-    Cached, since many roles have the same rules, and few of them change.
-    """
+    """Return the most severe of `permissions` that the role grants, or None if it grants none."""
     by_group = _index_by_api_group(permissions)
     given = sorted(
         {

@@ -10,9 +10,9 @@ two namespaces that may take over each other would stay privileged after their c
 """
 
 from bisect import bisect_left, insort
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Final, TypeVar
 
 from countersign.api.types import GroupResource
@@ -20,6 +20,7 @@ from countersign.decision.identify import ActorDirectory, Agent
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.cache import RbacChange, RoleChange
 from countersign.rbac.evaluate import ANY, Binding, PolicyRule, RoleRef, Roles
+from countersign.rbac.packed import Packed
 from countersign.rbac.privileged_accounts import (
     BUILT_IN_ACCOUNTS,
     DIRECT_BYPASS_PERMISSIONS,
@@ -38,6 +39,7 @@ from countersign.rbac.privileged_accounts import (
 
 K = TypeVar("K")
 V = TypeVar("V")
+_AccountsByNamespace = Mapping[str, Sequence[NamespacedName]]
 
 # A webhook replica may not query the index for days. Above this many invalidated namespaces, the
 # index recomputes them without waiting for a query.
@@ -149,7 +151,7 @@ class PrivilegedAccountIndex:
 
     # ── the input ─────────────────────────────────────────────────────────────────────────────────
 
-    def _classify_rules(self, rules: tuple[PolicyRule, ...]) -> _IndexedRole | None:
+    def _classify_rules(self, rules: Sequence[PolicyRule]) -> _IndexedRole | None:
         gives = find_most_severe_permission_of_role(rules, self._permissions)
         return (
             _IndexedRole(
@@ -164,7 +166,9 @@ class PrivilegedAccountIndex:
         return self._roles.get(role.namespace, {}).get(role.name)
 
     def _set_role(self, role: RoleRef, rules: Sequence[PolicyRule]) -> bool:
-        new = self._classify(tuple(rules))
+        # The cache must not keep large roles alive.
+        is_large = isinstance(rules, Packed)
+        new = self._classify_rules(rules) if is_large else self._classify(tuple(rules))
         if new == self._get_role(role):
             return False
         bindings = self._by_role.get(role, ())
@@ -226,9 +230,11 @@ class PrivilegedAccountIndex:
         homes = self._add_transitively_dependent_namespaces(self._invalid_homes)
         self._namespaces -= homes - self._always_privileged
         computed, todo = dict[str, _NamespaceResult](), set(homes)
+        # One binding may name accounts of thousands of namespaces, so read it only once.
+        group_accounts = cache(_group_accounts_by_namespace)
         while todo:
             home = todo.pop()
-            computed[home] = self._find_privileged_accounts_in_namespace(home)
+            computed[home] = self._find_privileged_accounts_in_namespace(home, group_accounts)
             if computed[home].reasons and home not in self._namespaces:
                 self._namespaces.add(home)
                 todo |= self._find_dependent_namespaces(home)
@@ -268,7 +274,9 @@ class PrivilegedAccountIndex:
     def _has_privileged_account(self, namespace: str) -> bool:
         return namespace in self._namespaces or ANY in self._namespaces
 
-    def _find_privileged_accounts_in_namespace(self, account_namespace: str) -> _NamespaceResult:
+    def _find_privileged_accounts_in_namespace(
+        self, account_namespace: str, group_accounts: Callable[[Binding], _AccountsByNamespace]
+    ) -> _NamespaceResult:
         best: dict[NamespacedName, PrivilegeReason] = {}
         bypassing: set[NamespacedName] = set()
         for binding in self._by_home.get(account_namespace, ()):
@@ -276,9 +284,7 @@ class PrivilegedAccountIndex:
             right = role.permissions.get_granted_permission(
                 binding, in_privileged_namespace=self._has_privileged_account(binding.namespace)
             )
-            for account in list_bound_service_accounts(binding):
-                if account[0] != account_namespace:
-                    continue
+            for account in group_accounts(binding)[account_namespace]:
                 if role.has_direct_bypass:
                     bypassing.add(account)
                 if right is not None:
@@ -350,6 +356,13 @@ class PrivilegedAccountIndex:
             self._privileged_roles -= old
             self._privileged_roles |= new
             self._result = None
+
+
+def _group_accounts_by_namespace(binding: Binding) -> _AccountsByNamespace:
+    accounts: dict[str, list[NamespacedName]] = {}
+    for account in list_bound_service_accounts(binding):
+        accounts.setdefault(account[0], []).append(account)
+    return accounts
 
 
 def _get_subject_namespaces(binding: Binding) -> set[str]:
