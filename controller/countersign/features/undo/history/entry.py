@@ -172,6 +172,7 @@ class HistoryEntry(NamedTuple):
     count still reports a loss.
     `created` is the creationTimestamp of a deleted object, or None if the header lacks that key.
     `undo_run` comes from LABEL_RUN, which only `undo` writes.
+    `header_size` is the stored header's size in bytes, and 0 except in the operator (pruner.py).
     """
 
     name: str
@@ -199,6 +200,7 @@ class HistoryEntry(NamedTuple):
     objects_lost: str = ""
     undo_run: str = ""
     created: datetime | None = None
+    header_size: int = 0
 
     @property
     def author(self) -> str:

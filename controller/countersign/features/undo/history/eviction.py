@@ -46,6 +46,8 @@ Otherwise a pool full of old previews would cut a new prune down to the size of 
 """
 # the size in bytes of a history ConfigMap or Secret without its payload
 _OBJECT_OVERHEAD: Final = 1500
+# A header up to this size in bytes is part of that overhead. Most have about 500.
+_ORDINARY_HEADER: Final = 1200
 _LARGE_ENTRY_BYTES: Final = 16 * 1024
 
 
@@ -76,11 +78,14 @@ class Eviction(NamedTuple):
 def compute_entry_storage_cost(entry: HistoryEntry, limits: HistoryLimits) -> int:
     """Return the number of bytes that an entry counts for.
 
-    However small it is, it counts for at least the store's size divided by `max_entries`.
+    However small it is, it counts for at least the store's size divided by `max_entries`. Headers
+    cost memory, so a large one counts for as many entries as ordinary ones would fit into it.
     """
+    header = max(entry.header_size, _ORDINARY_HEADER)
+    smallest = -(-limits.max_bytes // limits.max_entries)  # a division that rounds up
     return max(
-        entry.size + _OBJECT_OVERHEAD * (2 if entry.sealed else 1),
-        -(-limits.max_bytes // limits.max_entries),  # a division that rounds up
+        entry.size + header - _ORDINARY_HEADER + _OBJECT_OVERHEAD * (2 if entry.sealed else 1),
+        smallest * header // _ORDINARY_HEADER,
     )
 
 
@@ -153,7 +158,11 @@ def _order_for_eviction(
     """The entry to evict next comes last."""
     return sorted(
         (each for each in entries if each.name not in first_copies),
-        key=lambda each: (each.size < _LARGE_ENTRY_BYTES, bool(each.lost), each.at),
+        key=lambda each: (
+            max(each.size, each.header_size) < _LARGE_ENTRY_BYTES,
+            bool(each.lost),
+            each.at,
+        ),
         reverse=True,
     )
 

@@ -8,7 +8,7 @@ defines both, and this module publishes for the webhook which agents' shares are
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
@@ -21,6 +21,7 @@ from countersign.features.undo.history.entry import (
     ALWAYS,
     CONNECT,
     DELETE,
+    HEADER_KEY,
     LABEL_NAMESPACE,
     REACH,
     UPDATE,
@@ -69,6 +70,27 @@ _MAX_DELETIONS_PER_PASS: Final = 300
 # The maximum number of agents for which the time of the newest evicted history entry is stored, per
 # pool.
 _MAX_AGENTS_IN_REACH: Final = 1000
+_MAX_CACHED_NAME: Final = 253  # Few kinds allow longer names.
+_MAX_CACHED_OWNERS: Final = 8
+_UID_LENGTH: Final = 36
+_PAGE_ENTRIES: Final = 50  # A header may have 256 KiB.
+
+
+def parse_entry_for_cache(config_map: JsonObject) -> HistoryEntry | None:
+    """Parse a history entry, measure its header, and cut what an object's author can inflate.
+
+    Never store the result, because it may lack owners, and the end of the object's name.
+    """
+    entry = parse_history_entry(config_map)
+    if entry is None:
+        return None
+    owners = [uid for uid in map(str, entry.owners) if len(uid) <= _UID_LENGTH]
+    del owners[_MAX_CACHED_OWNERS - 1 : -1]  # The last one may be the object's CRD.
+    return entry._replace(
+        place=entry.place._replace(name=entry.place.name[:_MAX_CACHED_NAME]),
+        owners=tuple(owners),
+        header_size=len(get_string(config_map, "metadata", "annotations", HEADER_KEY)),
+    )
 
 
 class HistoryPruneReconciler:
@@ -105,7 +127,7 @@ class HistoryPruneReconciler:
     def handle_config_map_event(self, event: str, document: JsonObject) -> None:
         if get_name(document) == SHARES:
             self._full_shares = parse_full_shares({} if event == "DELETED" else document)
-        entry = None if event == "DELETED" else parse_history_entry(document)
+        entry = None if event == "DELETED" else parse_entry_for_cache(document)
         if entry is None:
             self._drop_cached_entry(get_name(document))
             return
@@ -130,10 +152,14 @@ class HistoryPruneReconciler:
 
         Raises ApiError.
         """
-        query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
-        found = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
-        entries = map(parse_history_entry, get_list(found, "items"))
-        return [entry for entry in entries if entry]
+        query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}", "limit": str(_PAGE_ENTRIES)}
+        entries: list[HistoryEntry] = []
+        while True:
+            page = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
+            entries += filter(None, map(parse_entry_for_cache, get_list(page, "items")))
+            if not (following := get_string(page, "metadata", "continue")):
+                return entries
+            query = {**query, "continue": following}
 
     def get_deletion_time(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""
@@ -251,20 +277,26 @@ class HistoryPruneReconciler:
                 key = (entry.author, entry.uid)
                 newest[key] = max(entry.at, newest.get(key, entry.at))
         marked = [
-            entry._replace(has_gap=True)
+            entry
             for entry in first_copies
             if entry.operation == UPDATE
             and not entry.has_gap
             and newest.get((entry.author, entry.uid), entry.at) > entry.at
         ]
-        await run_in_batches(marked, self._rewrite_header)
+        await run_in_batches(marked, self._mark_gap)
 
-    async def _rewrite_header(self, entry: HistoryEntry) -> None:
+    async def _mark_gap(self, entry: HistoryEntry) -> None:
+        await self._rewrite_header(entry.name, lambda stored: stored._replace(has_gap=True), {})
+
+    async def _rewrite_header(
+        self, name: str, change: Callable[[HistoryEntry], HistoryEntry], other_fields: JsonObject
+    ) -> None:
+        """Change the stored header, since the cached one may be cut."""
+        path = f"{self.path}/{name}"
         with suppress(NotFoundError):
-            patch = {"metadata": entry.metadata()}
-            self.handle_config_map_event(
-                "MODIFIED", await self._api.patch(f"{self.path}/{entry.name}", patch)
-            )
+            if stored := parse_history_entry(await self._api.get(path)):
+                patch = {"metadata": change(stored).metadata(), **other_fields}
+                self.handle_config_map_event("MODIFIED", await self._api.patch(path, patch))
 
     def _pair_entries_with_deletion_records(self) -> list[tuple[HistoryEntry, str]]:
         """Return each entry with the name of the deletion record that includes it, or ""."""
@@ -294,20 +326,17 @@ class HistoryPruneReconciler:
         if pool != SIGNED or entry.lost:
             await self._delete_entry(entry)
             return
-        await self._erase_body(entry._replace(lost="the history had no room for it"))
+        await self._erase_body(entry, lost="the history had no room for it")
 
-    async def _erase_body(self, entry: HistoryEntry) -> None:
+    async def _erase_body(self, entry: HistoryEntry, lost: str = "") -> None:
         if entry.sealed:
             with suppress(NotFoundError):
                 await self._api.delete(f"{self._root}/secrets/{entry.name}")
-        bare = entry._replace(size=0, sealed=False)
-        with suppress(NotFoundError):
-            self.handle_config_map_event(
-                "MODIFIED",
-                await self._api.patch(
-                    f"{self.path}/{entry.name}", {"metadata": bare.metadata(), "binaryData": None}
-                ),
-            )
+        await self._rewrite_header(
+            entry.name,
+            lambda stored: stored._replace(size=0, sealed=False, lost=lost or stored.lost),
+            {"binaryData": None},
+        )
 
     async def _delete_entry(self, entry: HistoryEntry) -> None:
         # delete the Secret explicitly: a restore from a backup drops its ownerReference
