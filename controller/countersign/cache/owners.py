@@ -37,6 +37,7 @@ from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 # The maximum number of owners to follow from one object, so that nobody can overload the webhook
 # with a long chain.
 _MAX_OWNERS: Final = 20
+_MAX_REFERENCE_CHARACTERS: Final = 1024
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
 """Valid API versions, which may become part of a path.
 
@@ -129,7 +130,7 @@ class OwnerResolver:
         except CannotDecideError:
             return _ResolvedOwner(target, unclear=str(target.kind), is_worth_retrying=True)
         return (
-            _ResolvedOwner(target, trim_to_ownership_fields(live))
+            _ResolvedOwner(target, trim_to_followed_owners(live))
             if live is not None and get_uid(live) == target.uid
             else _ResolvedOwner()
         )
@@ -221,6 +222,25 @@ def trim_to_ownership_fields(document: JsonObject) -> JsonObject:
         },
         **({"spec": {"volumeName": volume}} if volume else {}),
     }
+
+
+def trim_to_followed_owners(document: JsonObject) -> JsonObject:
+    """Like `trim_to_ownership_fields`, with only the ownerReferences that `find_owners` reads.
+
+    One object may have a megabyte of them. An oversized one becomes one that cannot be resolved.
+    """
+    references = get_list(document, "metadata", "ownerReferences")
+    followed: dict[str, JsonObject] = {}
+    # An ephemeral owner is not followed, but shows that the object is no top-level owner.
+    for each in [each for each in references if not _is_ephemeral_owner(each)] or references[:1]:
+        fields = {key: get_string(each, key) for key in ("apiVersion", "kind", "name", "uid")}
+        if sum(map(len, fields.values())) > _MAX_REFERENCE_CHARACTERS:
+            fields = {"apiVersion": "oversized reference", "kind": "owner", "uid": "oversized"}
+        followed.setdefault(fields["uid"], fields)
+        if len(followed) > _MAX_OWNERS:
+            break
+    metadata = {**get_mapping(document, "metadata"), "ownerReferences": list(followed.values())}
+    return trim_to_ownership_fields({**document, "metadata": metadata})
 
 
 async def find_owned_pvcs(

@@ -160,3 +160,21 @@ def test_namespace_and_pvc_with_the_same_name_are_tracked_separately():
     elsewhere = {"metadata": {"name": "shop", "namespace": "other", "uid": "another"}}
     operator.owners.handle_watch_event("DELETED", elsewhere)
     assert list(operator.owners._owned.values()) == [trim_to_ownership_fields(claim)]
+
+
+@pytest.mark.parametrize(
+    "padding",
+    [
+        " ".join(f"ConfigMap/{number}" for number in range(5000)),
+        f"ConfigMap/{'x' * 200_000}",
+    ],
+    ids=["many", "long"],
+)
+@pytest.mark.parametrize("padded", ["claim1", "Database_db"])
+async def test_padded_owner_references_are_reported_and_not_cached(padded, padding):
+    owned_by = {"claim1": "Database/db", "Database_db": ""}
+    owned_by[padded] += f" {padding}"
+    operator = OwnerTrackerHarness(**owned_by)
+    assert DATABASES in (await operator.send_pvc_events("claim1")).kinds
+    assert len(repr((operator.owners._owned, operator.owners._ancestry._known))) < 20_000
+    assert not operator.owners.build_data_owners_known_condition(build_environment()).holds

@@ -16,7 +16,7 @@ from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import GROUP
 from countersign.api.protected_kinds import DATA_KINDS
 from countersign.api.types import GroupResource, ProtectedEnvironment, Target
-from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
+from countersign.cache.owners import OwnerResolver, trim_to_followed_owners
 from countersign.kube.document import JsonObject, get_list, get_uid
 from countersign.operator.reports import Condition
 
@@ -66,7 +66,7 @@ class OwnerTracker:
         known = self._owned.pop(key, None)
         if event == "DELETED" or not get_list(document, "metadata", "ownerReferences"):
             return
-        self._owned[key] = trim_to_ownership_fields(document)
+        self._owned[key] = trim_to_followed_owners(document)
         if self._owned[key] != known:
             self._new[key] = self._owned[key]
             self._has_new_objects.set()
