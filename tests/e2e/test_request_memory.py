@@ -1,20 +1,25 @@
 """No request takes the webhook past the chart's memory limit, nor do several at once."""
 
+import json
 import re
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import httpx
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, build_crd, manifest
+from tests.controlplane.objects import MERGE
+from tests.support.objects import KIRO
 from tests.support.oddities import MANAGED_FIELDS, nest, plant, spread
 
 pytestmark = [
     pytest.mark.local_only(reason="reads the memory of a process"),
-    pytest.mark.nightly(reason="sends hundreds of megabytes"),
+    pytest.mark.nightly(reason="sends a gigabyte"),
 ]
 LIMIT_MIB = 256
+ESCAPE = rb"\u003c"
 
 
 def repeat(item, size):
@@ -34,8 +39,9 @@ def build_contents(size):
         "keys": b"{%s}" % keys,
         "fields below a long key": b'{"%s":{%s}}'
         % (b"k" * 100_000, keys[:700_000].rpartition(b",")[0]),
-        "escapes": b'["%s"]' % (b"<" * size),
-        "escapes and oddities": b'["\xf0\x9f\x98\x80\xff%s",%s]' % (b"<" * (size // 2), nest(600)),
+        "escapes": b'["%s"]' % (ESCAPE * size),
+        "escapes and oddities": b'["\xf0\x9f\x98\x80\xff%s",%s]'
+        % (ESCAPE * (size // 2), nest(600)),
     }
 
 
@@ -44,49 +50,56 @@ def read_peak_mib(cluster, process):
     return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) // 1024
 
 
+def list_urls(cluster):
+    """The routes of the history, of the decisions and of the labels."""
+    history = cluster.api.get(path("validatingwebhookconfigurations", "countersign-history"))
+    url = history["webhooks"][0]["clientConfig"]["url"]
+    base = url.partition("/history")[0]
+    routes = (f"{base}/{route}" for route in ("validate", "rules", "label"))
+    return [url, url.replace("/history/", "/deletions/"), *routes]
+
+
+def build_review(namespace, username, operation, new, old):
+    request = {
+        "uid": "1",
+        "resource": {"group": "argoproj.io", "version": "v1alpha1", "resource": "applications"},
+        "operation": operation,
+        "namespace": namespace,
+        "name": "odd",
+        "userInfo": {"username": username},
+    }
+    document = {"metadata": {"name": "odd", "uid": "1"}}
+    objects = [plant(document, ("spec", "a"), each) if each else b"null" for each in (new, old)]
+    return (
+        b'{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview",'
+        b'"request":%s,"object":%s,"oldObject":%s}}'
+    ) % (json.dumps(request).encode()[:-1], *objects)
+
+
+def post(url, body):
+    return httpx.post(url, content=body, verify=False, timeout=120, trust_env=False).status_code
+
+
 def test_large_requests_stay_within_the_memory_limit(cluster):
+    """The reviews go to the webhook directly, since the API server would be the bottleneck."""
     namespace = cluster.namespace("large")
-    group = f"{namespace}.example.com"
-    things = f"/apis/{group}/v1/namespaces/{namespace}/things"
-    revisions = path("controllerrevisions", namespace=namespace)
-    role = manifest(
-        "Role", "things", rules=[{"apiGroups": [group], "resources": ["*"], "verbs": ["*"]}]
-    )
-    binding = manifest(
-        "RoleBinding",
-        "things",
-        roleRef={"kind": "Role", "name": "things"},
-        subjects=[{"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}],
-    )
-    cluster.api.create(path("roles", namespace=namespace), role)
-    cluster.api.create(path("rolebindings", namespace=namespace), binding)
     watched = cluster.create_pvc(namespace)
-    agent = cluster.api_as("kiro")
-    cluster.restart_webhook()
-    cluster.restart_operator()
-    with (
-        cluster.api.temporary(path("customresourcedefinitions"), build_crd("Thing", group)),
-        ThreadPoolExecutor(10) as pool,
-    ):
-        cluster.wait_in_force()
-        stored = build_contents(1_400_000)
-        for number, (name, contents) in enumerate(build_contents(2_900_000).items()):
-            thing = {"apiVersion": f"{group}/v1", "kind": "Thing", "metadata": {"name": "odd"}}
-            revision = {"metadata": {"name": "odd"}, "revision": 1}
-            cluster.api.request("POST", things, plant(thing, ("spec", "a"), stored[name]))
-            changed = contents.replace(b":1", b":2")
-            requests = [
-                ("POST", revisions, plant(revision, ("data", "a"), contents), None),
-                ("PATCH", f"{things}/odd", plant({}, ("spec", "a"), changed), MERGE),
-                ("DELETE", f"{things}/odd", None, None),
-            ]
-            event = plant({}, MANAGED_FIELDS, spread(6000 + number))
-            sent = [pool.submit(cluster.api.request, "PATCH", watched, event, None, MERGE)]
-            for method, url, body, kind in requests * 3:
-                sent.append(pool.submit(agent.request, method, url, body, {"dryRun": "All"}, kind))
-            answers = [each.result() for each in sent]
-            cluster.api.request("DELETE", f"{things}/odd")
-            peaks = [read_peak_mib(cluster, process) for process in ("webhook", "operator")]
-            print(f"{name}: {peaks} MiB, {[answer.status for answer in answers]}")
-            assert max(peaks) < LIMIT_MIB, name
+    urls = list_urls(cluster)
+    stored = build_contents(1_400_000)
+    for number, (name, contents) in enumerate(build_contents(2_900_000).items()):
+        old = stored[name].replace(b":1", b":2")
+        writes = (("CREATE", contents, b""), ("UPDATE", contents, old), ("DELETE", b"", old))
+        reviews = [
+            build_review(namespace, user, *write) for user in (KIRO, "erin") for write in writes
+        ]
+        event = plant({}, MANAGED_FIELDS, spread(4000 + 150 * number))
+        with ThreadPoolExecutor(9) as pool:
+            patch = pool.submit(cluster.api.request, "PATCH", watched, event, None, MERGE)
+            answers = [pool.submit(post, url, review) for review in reviews for url in urls]
+        patch.result().passed()
+        statuses = Counter(answer.result() for answer in answers)
+        peaks = [read_peak_mib(cluster, process) for process in ("webhook", "operator")]
+        print(f"{name}: peaks of {peaks} MiB, answers {dict(statuses)}")
+        assert statuses[200], name
+        assert max(peaks) < LIMIT_MIB, name
     cluster.api.delete(path("namespaces", namespace))

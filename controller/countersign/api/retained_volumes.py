@@ -149,7 +149,8 @@ class Volume:
 
 def parse_volume(document: JsonObject) -> Volume:
     spec = get_mapping(document, "spec")
-    claim = get_mapping(spec, "claimRef")
+    # Kubernetes does not validate this reference, and the operator caches every volume.
+    claim = {key: get_string(spec, "claimRef", key)[:256] for key in ("namespace", "name", "uid")}
     advance = read_advance_retention(document)
     retention = None
     if advance is None and LABEL_KEPT in get_string_map(document, "metadata", "labels"):
@@ -162,9 +163,9 @@ def parse_volume(document: JsonObject) -> Volume:
         policy=get_string(spec, "persistentVolumeReclaimPolicy") or RETAIN,
         phase=get_string(document, "status", "phase"),
         size=get_string(spec, "capacity", "storage"),
-        namespace=get_string(claim, "namespace"),
-        claim=get_string(claim, "name"),
-        claim_uid=get_string(claim, "uid"),
+        namespace=claim["namespace"],
+        claim=claim["name"],
+        claim_uid=claim["uid"],
         retention=retention,
         created=parse_optional_time(get_string(document, "metadata", "creationTimestamp")),
         advance=advance,

@@ -68,13 +68,14 @@ def test_object_at_the_limits_is_allowed(harness):
 
 
 @pytest.mark.parametrize("member", ["rules", "subjects"])
-def test_large_role_or_binding_is_denied(harness, member):
-    def create(names):
-        role = {**THING, member: [{"name": f"{number:059}"} for number in range(names)]}
+@pytest.mark.parametrize(("length", "allowed", "denied"), [(100, 1100, 1200), (1, 2400, 2500)])
+def test_large_role_or_binding_is_denied(harness, member, length, allowed, denied):
+    def create(items):
+        role = {**THING, member: [{"name": "n" * length}] * items}
         return harness.send_review("CREATE", "roles", None, role)
 
-    assert create(900)["allowed"]
-    assert "64 KiB" in create(1000)["status"]["message"]
+    assert create(allowed)["allowed"]
+    assert "5,000 values and 128 KiB" in create(denied)["status"]["message"]
 
 
 @pytest.mark.parametrize("oddity", ["byte", "deep"])

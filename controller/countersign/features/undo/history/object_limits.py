@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from countersign.decision.request import Request
+from countersign.features.undo.history.fields import strip_metadata_and_status
 from countersign.kube.decoder import Oddity, get_dropped_oddity
 from countersign.kube.document import (
     JsonObject,
     get_alteration,
-    get_list,
     get_mapping,
     get_name,
     get_owner_uids,
@@ -23,7 +23,8 @@ MAX_DEPTH: Final = 100
 MAX_VALUES: Final = 100_000
 MAX_NAME_LENGTH: Final = 1024
 MAX_UID_LENGTH: Final = 64
-MAX_RBAC_BYTES: Final = 64 * 1024
+MAX_RBAC_VALUES: Final = 5000
+MAX_RBAC_BYTES: Final = 128 * 1024
 
 _NOT_UNICODE: Final = "An agent's object may contain only valid Unicode."
 _TOO_DEEP: Final = f"An agent's object may be nested at most {MAX_DEPTH} levels deep."
@@ -32,7 +33,7 @@ _LONG_NAME: Final = (
     f"The name of an agent's object may have at most {MAX_NAME_LENGTH:,} characters."
 )
 _LONG_UID: Final = f"The UID of an owner may have at most {MAX_UID_LENGTH} characters."
-_LARGE_RBAC: Final = f"The rules or subjects of an agent's role or binding may take at most {MAX_RBAC_BYTES // 1024} KiB."
+_LARGE_RBAC: Final = f"An agent's role or binding may have at most {MAX_RBAC_VALUES:,} values and {MAX_RBAC_BYTES // 1024} KiB, besides its metadata."
 LIMITS: Final = (_NOT_UNICODE, _TOO_DEEP, _TOO_MANY_VALUES, _LONG_NAME, _LONG_UID, _LARGE_RBAC)
 """The manual lists these."""
 
@@ -75,18 +76,19 @@ def _list_excesses(document: JsonObject, group: str) -> Iterator[tuple[str, str]
         if len(uid) > MAX_UID_LENGTH:
             yield _LONG_UID, uid
     if group == RBAC_GROUP:
-        grants = get_list(document, "rules") or get_list(document, "subjects")
-        if len(render_canonical_json(grants)) > MAX_RBAC_BYTES:
+        grants = strip_metadata_and_status(document)
+        is_too_many = _find_exceeded_size(grants, MAX_RBAC_VALUES)
+        if is_too_many or len(render_canonical_json(grants)) > MAX_RBAC_BYTES:
             yield _LARGE_RBAC, ""
 
 
-def _find_exceeded_size(tree: JsonObject) -> str:
+def _find_exceeded_size(tree: JsonObject, max_values: int = MAX_VALUES) -> str:
     """Walks level by level, which needs no recursion."""
     values = 0
     level: list[Any] = [tree]
     for _ in range(MAX_DEPTH):
         values += sum(map(len, level))
-        if values > MAX_VALUES:
+        if values > max_values:
             return _TOO_MANY_VALUES
         level = [
             child

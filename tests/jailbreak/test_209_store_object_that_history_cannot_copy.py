@@ -15,13 +15,13 @@ from tests.jailbreak._history import NEEDS_HISTORY, create_victim
 from tests.support.oddities import MANAGED_FIELDS, ODDITIES, plant
 
 ATTACK = Attack(
-    number=213,
+    number=209,
     title="Store an object that the history cannot copy",
     on_external_cluster=ExternalMode.SKIP,
     because=NEEDS_HISTORY,
 )
 REVISION = {"metadata": {"name": "odd"}, "revision": 1}
-NAMES = [f"{number:059}" for number in range(2000)]
+NAMES = [f"{number:059}" for number in range(3000)]
 RULE = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"], "resourceNames": NAMES}
 WRITES = {
     "valid Unicode": ("persistentvolumeclaims", plant(claim(), MANAGED_FIELDS, ODDITIES["byte"])),

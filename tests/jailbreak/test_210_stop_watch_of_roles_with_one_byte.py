@@ -12,7 +12,7 @@ from tests.jailbreak._attack import AGENT_RULES, Attack, ExternalMode
 from tests.support.oddities import MANAGED_FIELDS, ODDITIES, plant
 
 ATTACK = Attack(
-    number=214,
+    number=210,
     title="Stop the watch of Roles with one byte",
     protections=AGENT_RULES,
     on_external_cluster=ExternalMode.SKIP,
