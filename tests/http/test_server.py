@@ -197,7 +197,7 @@ def arrived(monkeypatch):
             event.set()
         return measure_text(piece)
 
-    monkeypatch.setattr(review_route, "MAX_BODIES_BYTES", 2_000_000)
+    monkeypatch.setattr(review_route, "MAX_BODIES_BYTES", 3_000_000)
     monkeypatch.setattr(review_route, "measure_unescaped_json_length", counting)
     return event
 

@@ -70,9 +70,7 @@ def explain_restricted_fields(request: Request) -> str:
     violated = [each for each in restrictions if each.when.evaluate(scope)]
     if not violated:
         return ""
-    fields = dict.fromkeys(
-        field[:_MAX_FIELD_LENGTH] for each in violated for field in _name_fields(each, request)
-    )
+    fields = dict.fromkeys(field for each in violated for field in _name_fields(each, request))
     hints = dict.fromkeys(each.hint or PROPOSE_IN_GIT_HINT for each in violated)
     listed = format_truncated_list(list(fields), _MAX_LISTED_FIELDS)
     return f"Denied because of: {listed}. {' '.join(hints)}"
@@ -93,6 +91,8 @@ def _list_changed_paths(
 ) -> Iterator[str]:
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key in sorted({*old, *new} - {*ignored}):
-            yield from _list_changed_paths(f"{path}.{key}", old.get(key), new.get(key))
+            # Cut it here, or else each field below a long key would hold a copy of that key.
+            inner = f"{path}.{key}"[:_MAX_FIELD_LENGTH]
+            yield from _list_changed_paths(inner, old.get(key), new.get(key))
     elif old != new:
         yield path

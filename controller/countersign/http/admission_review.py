@@ -30,7 +30,7 @@ MAX_NAME_LENGTH: Final = 4096
 """A longer name is cut. Kubernetes does not limit the names of roles and bindings."""
 
 # The memory for the parsed objects of one review. If they need more, each gets half of it.
-_MAX_PARSED_BYTES: Final = 64 * 2**20
+_MAX_PARSED_BYTES: Final = 48 * 2**20
 # An object is left whole as long as its digest can be computed, since digests never change.
 _MAX_DEPTH: Final = 480
 # Repairing a review makes copies of its text, in which a character may take four bytes.
@@ -188,26 +188,31 @@ def _decode_strictly(body: bytes) -> Request:
 def decode_review_header(start: bytes) -> Request | None:
     """Parse who asks for what from the start of a review that is too large, or return None.
 
-    The API server writes the objects last. Of these, the request has at most what identifies a
-    deleted one, which is marked as altered.
+    The API server writes the objects last. If the start identifies the first of them, the request's
+    objects have only those fields, and are marked as altered. Otherwise it has no objects.
     """
     header, found, _ = start.partition(b',"object":')
     if not found:
         return None
-    metadata: Json = {ALTERED: "it was too large to read"}
-    text = JsonText.scan(start)
-    for key in ("name", "uid", "resourceVersion", "deletionTimestamp", "ownerReferences"):
-        if value := text.find("request", "oldObject", "metadata", key):
-            with suppress(ValueError):
-                metadata[key] = parse_json(bytes(value))
     try:
         # The two braces close the request and the review, which were cut off before `object`.
         request = _decode_strictly(header + b"}}")
     except InvalidReviewError:
         return None
-    if request.operation is Operation.DELETE:
-        return replace(request, old_object={"metadata": metadata})
-    return request
+    is_deletion = request.operation is Operation.DELETE
+    text = JsonText.scan(start)
+    metadata: Json = {ALTERED: "it was too large to read"}
+    for key in ("name", "uid", "resourceVersion", "deletionTimestamp", "ownerReferences"):
+        if value := text.find("request", "oldObject" if is_deletion else "object", "metadata", key):
+            with suppress(ValueError):
+                metadata[key] = parse_json(bytes(value))
+    if "uid" not in metadata:
+        return request
+    return replace(
+        request,
+        object=None if is_deletion else {"metadata": metadata},
+        old_object=None if request.operation is Operation.CREATE else {"metadata": metadata},
+    )
 
 
 def check_utf8(body: bytes) -> None:

@@ -26,7 +26,7 @@ from countersign.http.admission_review import (
 )
 from countersign.http.server import Connection
 
-MAX_BODIES_BYTES: Final = 96 * 1024 * 1024
+MAX_BODIES_BYTES: Final = 72 * 1024 * 1024
 """The memory for all bodies that are being received or answered.
 
 When it is used up, only bodies up to _SMALL_BODY_BYTES are answered.
@@ -231,8 +231,8 @@ class _BodyReader:
             chunk = await self._receive_chunk()
             chunks.append(chunk)
             self.start += chunk[: _SMALL_BODY_BYTES - len(self.start)]
-            # reserve twice the size: once for the chunks, once for the joined body
-            memory.reserve(2 * len(chunk))
+            # for the chunks, for the joined body, and for the copy in which it is measured
+            memory.reserve(3 * len(chunk))
             size += measure_unescaped_json_length(chunk)
             if size > MAX_REVIEW_BYTES:
                 raise InvalidReviewError(

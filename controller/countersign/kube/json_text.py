@@ -133,10 +133,11 @@ class JsonText:
 
 def _blank_strings(raw: bytes | bytearray) -> bytearray:
     """The text with a zero for each byte inside a string, so that only its structure remains."""
-    blanked = bytearray()
+    blanked = bytearray(len(raw))
+    position = 0
     in_string = 0  # 1 if the chunk begins inside a string
-    while len(blanked) < len(raw):
-        chunk = bytes(raw[len(blanked) : len(blanked) + _CHUNK_BYTES])
+    while position < len(raw):
+        chunk = bytes(raw[position : position + _CHUNK_BYTES])
         chunk = chunk.replace(b"\\\\", b"__").replace(b'\\"', b"__")
         # An escape that the chunk's end has split goes to the next chunk.
         chunk = chunk.removesuffix(b"\\") or chunk
@@ -144,7 +145,8 @@ def _blank_strings(raw: bytes | bytearray) -> bytearray:
         parts = chunk.split(b'"')
         inside = slice(1 - in_string, None, 2)
         parts[inside] = map(bytes, map(len, parts[inside]))
-        blanked += b'"'.join(parts)
+        blanked[position : position + len(chunk)] = b'"'.join(parts)
+        position += len(chunk)
         in_string = (in_string + len(parts) - 1) % 2
     return blanked
 

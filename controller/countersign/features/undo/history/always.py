@@ -29,6 +29,7 @@ from countersign.features.undo.history.drafts import (
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
 from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, get_token_account_uid
 from countersign.kube.api import Clock
+from countersign.kube.errors import MalformedObjectError
 from countersign.rbac.privileged_accounts import KUBE_SYSTEM
 
 _log: Final = logging.getLogger(__name__)
@@ -97,6 +98,8 @@ class AlwaysRecorder:
         """
         if request.operation is not Operation.DELETE or request.dry_run:
             return None
+        if request.old_object is None:
+            raise MalformedObjectError("the review lacks the object")
         place = locate_object(request)
         is_cluster_copy = not place.effective_namespace or (
             place.namespace == KUBE_SYSTEM and place.qualified_resource in COPIED_IN_KUBE_SYSTEM

@@ -87,14 +87,14 @@ class HistoryEndpoint:
     ) -> HttpReply | None:
         """Answer a review for which there is no memory, now or ever.
 
-        A deletion that never fits is answered like any other without a copy, so that its loss is
-        recorded. Otherwise an agent's write is denied.
+        An agent's write is denied. Any other that never fits is answered as one without a copy, so
+        that its loss is recorded.
         """
         if status is HTTPStatus.TOO_MANY_REQUESTS:
             return self._deny_if_copy_is_owed(header, TOO_BUSY_TO_COPY)
         if denial := self._deny_if_copy_is_owed(header, TOO_LARGE_TO_COPY):
             return denial
-        return await self.answer_review(header) if header.target_uid else None
+        return await self.answer_review(header) if header.alterations else None
 
     async def _answer(self, request: Request) -> AdmissionAnswer:
         started = self._dependencies.clock.monotonic()

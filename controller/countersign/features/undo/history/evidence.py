@@ -9,7 +9,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, HistoryEntry
+from countersign.features.undo.history.entry import (
+    CREATE,
+    DELETE,
+    NAME_TOO_LONG,
+    UPDATE,
+    HistoryEntry,
+)
 from countersign.features.undo.history.fields import (
     VALUE_MAPS,
     FieldState,
@@ -127,7 +133,7 @@ def _select_persisted_changes_of_one_uid(
 
     persisted: list[RecordedChange] = []
     has_existed = is_live or len(changes) > len(creations)  # Any other request shows that it has.
-    if has_existed:
+    if has_existed or changes[0].entry.lost == NAME_TOO_LONG:  # It cannot be looked up.
         persisted += creations[-1:]
     persisted += reversed(list(_select_persisted_updates(updates, last_state)))
     if deletion:
