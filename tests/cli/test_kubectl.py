@@ -3,6 +3,8 @@
 import pytest
 
 from countersign.cli.kubectl import Kubectl, KubectlError
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.manifests import build_restore_manifest
 from tests.support.fake_kubectl import install_kubectl_script
 
 RBAC_DENIAL = (
@@ -221,3 +223,20 @@ def test_forbidden_error_suggests_a_cluster_role_only_if_it_grants_the_missing_p
     with pytest.raises(KubectlError, match="Ask a cluster administrator") as caught:
         Kubectl().run_json("get", "something")
     assert ("countersign-reviewer" in str(caught.value)) is names_the_role
+
+
+def test_object_that_was_altered_in_reading_is_never_written_back(tmp_path, monkeypatch):
+    (tmp_path / "object").write_bytes(b'{"metadata":{"uid":"1"},"data":{"a":"\xff"}}')
+    install_kubectl_script(tmp_path, monkeypatch, f"cat {tmp_path}/object")
+    place = ObjectLocation("apps", "v1", "controllerrevisions", "shop", "odd")
+    live = Kubectl().send_raw_request("get", place.api_path)
+    for document in (live, build_restore_manifest(place, live)):
+        with pytest.raises(KubectlError, match="because it contains invalid Unicode"):
+            Kubectl().send_raw_request("replace", place.api_path, document)
+
+
+@pytest.mark.parametrize(("kind", "sent"), [("ControllerRevision", r"\u003c"), ("ConfigMap", "<")])
+def test_only_a_controller_revision_gets_the_long_escapes(tmp_path, monkeypatch, kind, sent):
+    install_kubectl_script(tmp_path, monkeypatch, f"tee {tmp_path}/sent")
+    Kubectl().send_manifest("create", {"kind": kind, "data": "<"})
+    assert (tmp_path / "sent").read_text() == f'{{"kind":"{kind}","data":"{sent}"}}'

@@ -35,11 +35,13 @@ def build_contents(size):
         "strings": repeat(b'"ab"', size),
         "objects": repeat(b"{}", size),
         "nested objects": spread(size // 250),
-        "nested objects within the limit": spread(3000),
+        "nested objects within the limit": spread(2500),
         "keys": b"{%s}" % keys,
         "fields below a long key": b'{"%s":{%s}}'
         % (b"k" * 100_000, keys[:700_000].rpartition(b",")[0]),
         "escapes": b'["%s"]' % (ESCAPE * size),
+        "text with an emoji": '["😀%s"]'.encode() % (b"a" * size),
+        "escapes with an emoji": '["😀%s"]'.encode() % (ESCAPE * (size // 3)),
         "escapes and oddities": b'["\xf0\x9f\x98\x80\xff%s",%s]'
         % (ESCAPE * (size // 2), nest(600)),
     }

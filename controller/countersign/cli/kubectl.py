@@ -218,8 +218,7 @@ class Kubectl:
             return None
 
     def run_json(self, *arguments: str) -> Any:
-        answer, _ = self._run_waiting_for_first_authentication((*arguments, "-o", "json"))
-        return _parse_json_output(answer)
+        return _parse_json_output(self.run_text(*arguments, "-o", "json").encode())
 
     def send_manifest(self, verb: str, document: JsonObject, *arguments: str) -> Any:
         answer, stderr = self._run_waiting_for_first_authentication(
@@ -405,10 +404,10 @@ def _build_error(answer: str, status: Status) -> KubectlError:
 
 
 def _render_json(document: JsonObject) -> str:
-    """Writes JSON as Kubernetes does in Go: without spaces, and with the same escapes.
+    """Writes JSON without spaces, and a ControllerRevision with the same escapes as Go.
 
-    A ControllerRevision stores its data verbatim, and Kubernetes compares that data byte by byte.
-    If we restored one with other spaces or escapes, its controller could not adopt it.
+    Kubernetes compares a ControllerRevision's data byte by byte, so with other spaces or escapes,
+    its controller could not adopt it. Other objects could become too large with these escapes.
 
     Raises KubectlError for an object that decoding has altered, since writing it would lose data.
     """
@@ -417,8 +416,9 @@ def _render_json(document: JsonObject) -> str:
             f"Countersign cannot read this object whole, because {alteration}. So it does not write it: change it with kubectl"
         )
     text = json.dumps(document, separators=(",", ":"), ensure_ascii=False)
-    for character in "<>&\u2028\u2029":  # Go escapes exactly these.
-        text = text.replace(character, f"\\u{ord(character):04x}")
+    if get_string(document, "kind") == "ControllerRevision":
+        for character in "<>&\u2028\u2029":  # Go escapes exactly these.
+            text = text.replace(character, f"\\u{ord(character):04x}")
     # UTF-8 cannot encode a lone surrogate. This writes it as its JSON escape, such as \ud800.
     return text.encode(errors="backslashreplace").decode()
 

@@ -18,7 +18,7 @@ from countersign.decision.response import AdmissionAnswer
 from countersign.kube.decoder import decode_object, find_oddity
 from countersign.kube.document import ALTERED, ExactNumber, Json, JsonObject, parse_json
 from countersign.kube.errors import CountersignError
-from countersign.kube.json_text import JsonText
+from countersign.kube.json_text import JsonText, check_utf8
 
 MAX_REVIEW_BYTES: Final = 7 * 1024 * 1024
 """Two objects of 3 MB, the API server's limit for a request, and 1 MB for the rest of the review.
@@ -114,12 +114,25 @@ _REVIEW: Final = msgspec.json.Decoder(_Review, float_hook=ExactNumber)
 _ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
 
 
+def measure_unescaped_json_length(chunk: bytes) -> int:
+    """The length, with each six-character escape of a single byte counted as one character.
+
+    The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
+    object.
+    """
+    return len(chunk) - 5 * chunk.count(b"\\u00")
+
+
 def estimate_decoding_bytes(body: bytes) -> int:
-    """The memory that `decode_admission_review` needs, besides the characters of the strings."""
+    """The memory that `decode_admission_review` needs, besides one byte for each character."""
     text = JsonText.scan(body)
     parsed = min(text.estimate_parsed_bytes(), _MAX_PARSED_BYTES)
-    is_odd = find_oddity(text, _MAX_PARSED_BYTES)
-    return parsed + _COPIES_TO_REPAIR * len(body) if is_odd else parsed
+    if find_oddity(text, _MAX_PARSED_BYTES):
+        return parsed + _COPIES_TO_REPAIR * len(body)
+    if body.isascii():
+        return parsed
+    # One emoji makes each character of its string take four bytes.
+    return parsed + 3 * measure_unescaped_json_length(body)
 
 
 def decode_admission_review(body: bytes) -> Request:
@@ -156,7 +169,7 @@ def _decode_leniently(body: bytes) -> Request:
 
 def _decode_strictly(body: bytes) -> Request:
     try:
-        check_utf8(body)
+        check_utf8(body)  # The decoder does not check the fields that it skips.
         review = _REVIEW.decode(body)
     except (ValueError, RecursionError) as error:
         raise _build_parse_error(body, error) from error
@@ -213,15 +226,6 @@ def decode_review_header(start: bytes) -> Request | None:
         object=None if is_deletion else {"metadata": metadata},
         old_object=None if request.operation is Operation.CREATE else {"metadata": metadata},
     )
-
-
-def check_utf8(body: bytes) -> None:
-    """Raises ValueError if the body is not UTF-8.
-
-    The decoder does not check the fields that it skips.
-    """
-    if not body.isascii():
-        body.decode()
 
 
 def _build_parse_error(body: bytes, error: Exception) -> InvalidReviewError:

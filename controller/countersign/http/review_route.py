@@ -23,6 +23,7 @@ from countersign.http.admission_review import (
     InvalidReviewError,
     decode_review_header,
     estimate_decoding_bytes,
+    measure_unescaped_json_length,
 )
 from countersign.http.server import Connection
 
@@ -204,15 +205,6 @@ class _MemoryReservation:
 
     def release(self) -> None:
         self._limits.reserved_bytes -= self._bytes
-
-
-def measure_unescaped_json_length(chunk: bytes) -> int:
-    """The length, with each six-character escape of a single byte counted as one character.
-
-    The API server writes `<`, `>` and `&` as six characters, so a review may be longer than the
-    object.
-    """
-    return len(chunk) - 5 * chunk.count(b"\\u00")
 
 
 class _BodyReader:

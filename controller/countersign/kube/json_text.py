@@ -65,13 +65,12 @@ class JsonText:
 
     def is_unicode(self) -> bool:
         r"""Whether it is valid UTF-8, and has no escape of a lone surrogate, such as `\ud800`."""
-        decoder = codecs.getincrementaldecoder("utf-8")()
         try:
-            for start in range(self.start, self.end, _CHUNK_BYTES):
-                end = min(start + _CHUNK_BYTES, self.end)
-                decoder.decode(self._raw[start:end], final=end == self.end)
+            check_utf8(memoryview(self._raw)[self.start : self.end])
         except UnicodeDecodeError:
             return False
+        if all(self._raw.find(start, self.start, self.end) < 0 for start in (rb"\ud", rb"\uD")):
+            return True  # This is many times as fast as the pattern.
         valid = re.compile(_VALID_ESCAPES.encode())
         return bool(valid.fullmatch(self._raw, self.start, self.end))
 
@@ -129,6 +128,14 @@ class JsonText:
                 return JsonText(self._raw, self._blanked, start, end)
             depth += sum(brackets)
         return JsonText(self._raw, self._blanked, start, self.end)
+
+
+def check_utf8(raw: bytes | memoryview) -> None:
+    """Raises UnicodeDecodeError. As one string, the text could take four times its size."""
+    decoder = codecs.getincrementaldecoder("utf-8")()
+    for start in range(0, len(raw), _CHUNK_BYTES):
+        end = start + _CHUNK_BYTES
+        decoder.decode(raw[start:end], final=end >= len(raw))
 
 
 def _blank_strings(raw: bytes | bytearray) -> bytearray:

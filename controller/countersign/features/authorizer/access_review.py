@@ -11,7 +11,8 @@ import msgspec
 
 from countersign.decision.request import UserInfo
 from countersign.features.authorizer.rule import DenyOpinion, NoOpinion, Opinion, ResourceAttributes
-from countersign.http.admission_review import InvalidReviewError, check_utf8
+from countersign.http.admission_review import InvalidReviewError
+from countersign.kube.json_text import check_utf8
 
 API_VERSION: Final = "authorization.k8s.io/v1"
 KIND: Final = "SubjectAccessReview"

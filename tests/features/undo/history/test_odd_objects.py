@@ -34,8 +34,8 @@ EXCESSES = [
     ("100 levels", plant(THING, MANAGED_FIELDS, nest(96))),
     ("100 levels", plant(THING, MANAGED_FIELDS, nest(3000))),
     ("100 levels", plant(THING, CONTENTS, nest(3000))),
-    ("100,000 values", plant(THING, CONTENTS, b"[%s0]" % (b"0.1," * 100_000))),
-    ("100,000 values", plant(THING, CONTENTS, b"[%s0]" % (b"0.1," * 700_000))),
+    ("80,000 values", plant(THING, CONTENTS, b"[%s0]" % (b"0.1," * 80_000))),
+    ("80,000 values", plant(THING, CONTENTS, b"[%s0]" % (b"0.1," * 700_000))),
     ("1,024 characters", render(name="n" * 1025)),
     ("1,024 characters", render(name="n" * 5000)),
     ("64 characters", render(ownerReferences=[build_owner("u" * 65)])),
@@ -61,10 +61,15 @@ def test_people_and_audit_mode_are_not_limited(harness, limit, raw):
 
 def test_object_at_the_limits_is_allowed(harness):
     metadata = THING["metadata"] | {"name": "n" * 1024, "ownerReferences": [build_owner("u" * 64)]}
-    thing = {"metadata": metadata, "spec": {"list": [0] * 99_000}}
+    thing = {"metadata": metadata, "spec": {"list": [0] * 79_000}}
     assert harness.send_review("CREATE", "things", None, plant(thing, CONTENTS, nest(97)))[
         "allowed"
     ]
+
+
+def test_object_that_takes_the_most_memory_within_the_limits_can_be_updated(harness):
+    old = plant(THING, CONTENTS, spread(79_900 // 31))
+    assert harness.send_review("UPDATE", "things", old, old.replace(b'"b"', b'"c"'))["allowed"]
 
 
 @pytest.mark.parametrize("member", ["rules", "subjects"])
@@ -106,13 +111,26 @@ def test_odd_contents_stop_an_agent_and_are_a_recorded_loss_for_a_controller(har
     assert StepCause.COPY_LOST in harness.step().causes
 
 
-def test_review_that_is_too_large_to_receive_is_a_recorded_loss(harness):
-    start = harness.render_review("DELETE", "things", render(), None, COLLECTOR)[:-10]
+@pytest.mark.parametrize("operation", ["UPDATE", "DELETE"])
+def test_review_that_is_too_large_to_receive_is_a_recorded_loss(harness, operation):
+    new = render() if operation == "UPDATE" else None
+    start = harness.render_review(operation, "things", render(), new, "erin")[:-10]
     header = decode_review_header(start)
     status = HTTPStatus.REQUEST_ENTITY_TOO_LARGE
-    reply = asyncio.run(harness.endpoint.answer_unreadable_review(header, status))
+
+    async def post():
+        reply = await harness.endpoint.answer_unreadable_review(header, status)
+        await harness.drain()
+        return reply
+
+    reply = asyncio.run(post())
     assert json.loads(reply.body)["response"]["allowed"]
-    assert StepCause.COPY_LOST in harness.step().causes
+    assert [change.entry.lost for change in harness.changes()] == ["it was too large to read"]
+
+
+def test_creation_whose_name_the_entry_lacks_is_reported_and_not_taken_for_gone(harness):
+    harness.send_review("CREATE", "things", None, render(name="n" * 5000), "erin")
+    assert StepCause.COPY_LOST in harness.step(created=True).causes
 
 
 def test_header_stays_small_whatever_the_names_and_owners(harness):

@@ -20,7 +20,7 @@ from countersign.kube.document import (
 from countersign.rbac.objects import GROUP as RBAC_GROUP
 
 MAX_DEPTH: Final = 100
-MAX_VALUES: Final = 100_000
+MAX_VALUES: Final = 80_000  # So both objects of an update fit into the memory for one review.
 MAX_NAME_LENGTH: Final = 1024
 MAX_UID_LENGTH: Final = 64
 MAX_RBAC_VALUES: Final = 5000

@@ -23,6 +23,7 @@ from countersign.features.undo.cli.read.presence import LiveObjects, Unreadable,
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,
+    NAME_TOO_LONG,
     UNDO_FIELD_MANAGER,
     UPDATE,
     ObjectLocation,
@@ -126,6 +127,9 @@ def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep
 
 
 def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
+    if any(change.entry.lost == NAME_TOO_LONG for change in step.changes):
+        # It may exist under its whole name.
+        return step.skip(StepCause.COPY_LOST.of(NAME_TOO_LONG), action=UndoAction.CANNOT)
     rewind = Rewind(step.live)
     for change in reversed(step.changes):
         rewind.revert(change)
