@@ -233,10 +233,3 @@ def test_object_that_was_altered_in_reading_is_never_written_back(tmp_path, monk
     for document in (live, build_restore_manifest(place, live)):
         with pytest.raises(KubectlError, match="because it contains invalid Unicode"):
             Kubectl().send_raw_request("replace", place.api_path, document)
-
-
-@pytest.mark.parametrize(("kind", "sent"), [("ControllerRevision", r"\u003c"), ("ConfigMap", "<")])
-def test_only_a_controller_revision_gets_the_long_escapes(tmp_path, monkeypatch, kind, sent):
-    install_kubectl_script(tmp_path, monkeypatch, f"tee {tmp_path}/sent")
-    Kubectl().send_manifest("create", {"kind": kind, "data": "<"})
-    assert (tmp_path / "sent").read_text() == f'{{"kind":"{kind}","data":"{sent}"}}'

@@ -209,10 +209,15 @@ def fail(kubectl):
     return raised.value
 
 
-def test_body_is_spelt_as_kubernetes_spells_it(connect):
-    """A ControllerRevision stores its data verbatim, and its controller compares the bytes."""
-    sent = connect().send_raw_request("create", PATH, {"data": {"a": "x && é\u2028", "b": [1, 2]}})
-    assert sent["body"] == '{"data":{"a":"x \\u0026\\u0026 é\\u2028","b":[1,2]}}'
+@pytest.mark.parametrize(
+    ("kind", "spelt"),
+    [("ControllerRevision", "x \\u0026\\u0026 é\\u2028"), ("ConfigMap", "x && é\u2028")],
+)
+def test_only_a_controller_revision_is_spelt_as_kubernetes_spells_it(connect, kind, spelt):
+    """Its controller compares the bytes. With these escapes, other objects could be too large."""
+    document = {"kind": kind, "data": {"a": "x && é\u2028", "b": [1, 2]}}
+    sent = connect().send_raw_request("create", PATH, document)
+    assert sent["body"] == f'{{"kind":"{kind}","data":{{"a":"{spelt}","b":[1,2]}}}}'
 
 
 def test_request_has_the_login_the_impersonation_and_the_path_of_the_server(

@@ -17,7 +17,6 @@ No copy for undo:
 - NO COPY FOR UNDO. … The person you work for can make this change.
 The object cannot be read whole:
 - Countersign cannot read the object whole, because
-- The object has too many fields to show to reviewers
 Too many open change requests:
 - "TOO MANY OPEN CHANGE REQUESTS: …"
 Locked down:

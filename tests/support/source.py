@@ -280,6 +280,10 @@ class Source:
 
     def _list_unpacked_values(self, assigned: ast.AST | None) -> Iterator[ast.AST | None]:
         """Yields the expression itself, or for a call, what the function returns."""
+        if isinstance(assigned, ast.Name):
+            for each in self.find_definitions(assigned):
+                for value in self._list_assigned(each):
+                    yield from self._list_unpacked_values(value)
         if not isinstance(assigned, ast.Call):
             yield assigned
             return

@@ -24,7 +24,7 @@ _DEPTH_STEPS: Final = bytes(
 )
 _SURROGATE: Final = r"u[dD][89a-fA-F].."
 _SURROGATE_PAIR: Final = r"u[dD][89abAB]..\\u[dD][c-fC-F].."
-_VALID_ESCAPES: Final = rf"(?:[^\\]++|\\(?:{_SURROGATE_PAIR}|(?!{_SURROGATE}).))*+"
+_VALID_ESCAPES: Final = rf"(?>[^\\]++|\\(?:{_SURROGATE_PAIR}|(?!{_SURROGATE}).))*+"
 _STRING_OR_BRACKET: Final = r'"(?>[^"\\]++|\\.)*+"|[{}\[\]]'
 
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, Protocol
 
-from countersign.api.names import GROUP, VERSION
+from countersign.api.names import GROUP, VERSION, WATCH_STOPPED
 from countersign.api.types import Meta, Target
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Clock
@@ -95,3 +95,8 @@ def append_log_record(log: DecisionLog, clock: Clock, **parts: object) -> None:
         log.append({"time": render_time_microseconds(clock.now()), **parts})
     except OSError:
         _log.exception("writing this record failed: %s", parts)
+
+
+def withdraw_condition(kind: str, watch_fault: str) -> Condition:
+    """A condition that is Unknown, because a watch has stopped."""
+    return Condition(kind, None, WATCH_STOPPED, watch_fault)

@@ -23,7 +23,7 @@ from countersign.kube.document import (
     render_canonical_json,
 )
 from countersign.kube.times import render_time
-from countersign.operator.reports import Condition, StatusReport
+from countersign.operator.reports import Condition, StatusReport, withdraw_condition
 from countersign.operator.truncate import truncate_status
 
 WATCH_DEPENDENT_CONDITIONS: Final = {
@@ -145,7 +145,7 @@ class StatusWriter:
         conditions = {each.type: each for each in report.conditions}
         for kind in WATCH_DEPENDENT_CONDITIONS.get(report.plural, ()):
             if claims.get(kind) and kind not in report.removed:
-                conditions[kind] = Condition(kind, None, WATCH_STOPPED, self.watch_fault)
+                conditions[kind] = withdraw_condition(kind, self.watch_fault)
         fields = dict(report.fields)
         if "strongerAccounts" in {**old_status, **fields}:
             fields["strongerAccounts"] = None

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from countersign.decision.response import Reason
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.document import ALTERED
 from tests.features.undo.volumes._retaining import (
@@ -22,6 +23,7 @@ from tests.features.undo.volumes._retaining import (
     retain_always,
     settle,
 )
+from tests.support.replicas import KIRO_USER
 
 VOLUMES = "persistentvolumes"
 
@@ -37,12 +39,18 @@ def alter(world, plural, name, *missing, namespace=""):
     world.update(plural, name, write, namespace=namespace)
 
 
-@pytest.mark.parametrize("reason", ["always", "own work"])
-def test_volume_of_a_pvc_without_spec_is_retained(story, operator, reason):
-    if reason == "always":
-        retain_always(story)
-    else:
-        story.update_spec("protectedenvironments", "default", ownWork="24h")
+def test_pvc_without_spec_is_nobodys_own_work(story):
+    """It may be bound to somebody else's older volume."""
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    create_bound_pvc(story.world, **OWN_WORK)
+    request = story.world.build_deletion_request(KIRO_USER, CLAIMS, "ledger", namespace="payments")
+    assert story.main.ask(request).reason is not Reason.PENDING
+    alter(story.world, CLAIMS, "ledger", "spec", "status", namespace="payments")
+    assert story.main.ask(request).reason is Reason.PENDING
+
+
+def test_volume_of_a_pvc_without_spec_is_retained(story, operator):
+    retain_always(story)
     volume = create_bound_pvc(story.world, **OWN_WORK)
     alter(story.world, CLAIMS, "ledger", "spec", "status", namespace="payments")
     settle(operator)
