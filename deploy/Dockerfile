@@ -42,6 +42,8 @@ LABEL org.opencontainers.image.title="countersign" \
 ENV PATH=/usr/local/bin:/usr/bin PYTHONPATH=/app:/app/kubernetes.zip PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 PYTHONSAFEPATH=1
 # The image has no CA store of its own. HTTP clients use certifi anyway, but mail relies on OpenSSL's default.
 ENV SSL_CERT_FILE=/app/certifi/cacert.pem
+# By default, glibc keeps the freed buffers of large requests, and Python's small objects cannot reuse that memory.
+ENV MALLOC_MMAP_THRESHOLD_=65536
 # A platform may run it as any number, which has no home in /etc/passwd.
 ENV HOME=/
 WORKDIR /

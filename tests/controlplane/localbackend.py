@@ -237,6 +237,7 @@ class LocalBackend:
             # The processes trust only the cluster's CA. aiohttp reads this file on import, and the
             # system's CA bundle is large.
             "SSL_CERT_FILE": str(self.plane.ca_file),
+            "MALLOC_MMAP_THRESHOLD_": "65536",  # As in deploy/Dockerfile.
         }
         if process == "webhook" and (client := values.get("apiServerClient", {})).get("ca"):
             env |= {

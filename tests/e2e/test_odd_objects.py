@@ -14,7 +14,6 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import DEFAULT, MERGE, build_crd, manifest, unique_name
-from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e._disks import Disk
 from tests.e2e._kinds import Kind, get_root, list_writable_kinds
 from tests.e2e._samples import build_sample
@@ -117,27 +116,25 @@ class Scene:
         cluster.api.create(path("rolebindings", namespace=self.namespace), binding)
         self.run(f"protect {self.other} --required 1 --retain-volumes Always --yes")
         stack.callback(cluster.api.request, "DELETE", path("protectedenvironments", self.other))
-        history = path("validatingwebhookconfigurations", "countersign-history")
-        waiting.until(
-            lambda: all(each in str(cluster.api.get(history)) for each in (group, self.agent)),
-            "the history was to know the agent and its custom kind",
-        )
-        wait_for_admission_reload(cluster.api)
         kinds = list_writable_kinds(cluster, ["countersign-agent", "countersign-agent-secrets"])
         self.kinds = [*kinds, Kind(f"{group}/v1", "Thing", "things", namespaced=True)]
+        waiting.until(
+            lambda: self.write(self.agent, "things", "deep", "contents", dryRun="All")[2].outcome,
+            "the history was to know the agent and its custom kind",
+        )
 
     def run(self, command, code=0):
         ran = self.alice.run(f"kubectl countersign {command}", timeout=300)
         assert ran.code == code, ran.text
         return ran.text
 
-    def write(self, user, resource, oddity, part):
+    def write(self, user, resource, oddity, part, **params):
         """Returns the object's kind and URL, and the answer."""
         [kind] = [each for each in self.kinds if each.resource == resource]
         within = f"/namespaces/{self.namespace}" if kind.namespaced else ""
         collection = f"{get_root(kind.api_version)}{within}/{resource}"
         name, body = render(kind, unique_name("odd"), self.namespace, oddity, part)
-        answer = self.cluster.api_as(user).request("POST", collection, body)
+        answer = self.cluster.api_as(user).request("POST", collection, body, params)
         if not kind.namespaced:
             self.stack.callback(self.cluster.api.request, "DELETE", f"{collection}/{name}")
         return kind, f"{collection}/{name}", answer
