@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from countersign.kube import json_text
 from countersign.kube.document import parse_json
-from countersign.kube.json_text import JsonText, decode_with_replacement
+from countersign.kube.json_text import JsonText, replace_invalid_unicode
 
 TEXT = st.text('[]{}"\\,:aä😀', max_size=5)
 TREES = st.recursive(
@@ -61,7 +61,7 @@ def test_text_is_measured_and_split_as_a_parser_would(tree, is_ascii, indent, ch
     ],
 )
 def test_only_invalid_unicode_is_found_and_replaced(raw, read):
-    assert json.loads(decode_with_replacement(raw)) == read
+    assert json.loads(replace_invalid_unicode(raw)) == read
     assert JsonText.scan(raw).is_unicode() == ("\ufffd" not in read)
 
 

@@ -61,6 +61,9 @@ class ScriptedService:
     revocation. Any other name is denied.
     """
 
+    def deny_oversized_request(self, _header: Request) -> None:
+        return None
+
     async def answer_admission_request(
         self, request: Request, *, deadline: float, rules: bool
     ) -> AdmissionAnswer:

@@ -43,3 +43,13 @@ def test_fields_that_would_fill_the_memory_are_not_compared():
     spec = {"k" * 100_000: dict.fromkeys(map(str, range(20_000)), 1)}
     with pytest.raises(MalformedObjectError, match="too many fields"):
         format_change_lines({}, {"spec": spec})
+
+
+def test_agents_oversized_request_is_denied_and_logged_and_a_persons_is_left_open(story):
+    def deny(user):
+        request = story.world.build_deletion_request(user, "namespaces", "payments")
+        return story.main.review.deny_oversized_request(replace(request, old_object=None))
+
+    assert "too many values" in deny(KIRO_USER).message
+    assert '"reason":"Forbidden"' in story.main.log.lines[-1]
+    assert deny(build_user_info("erin")) is None

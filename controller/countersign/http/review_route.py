@@ -217,13 +217,13 @@ class _BodyReader:
 
     async def read(self, memory: _MemoryReservation) -> bytes:
         """Raises InvalidReviewError."""
-        chunks = []
+        received = bytearray()
         size = 0
         while self._has_more:
             chunk = await self._receive_chunk()
-            chunks.append(chunk)
+            received += chunk
             self.start += chunk[: _SMALL_BODY_BYTES - len(self.start)]
-            # for the chunks, for the joined body, and for the copy in which it is measured
+            # for the buffer, for the body, and for the copy in which it is measured
             memory.reserve(3 * len(chunk))
             size += measure_unescaped_json_length(chunk)
             if size > MAX_REVIEW_BYTES:
@@ -231,7 +231,7 @@ class _BodyReader:
                     f"No API server sends more than {MAX_REVIEW_BYTES} bytes.",
                     HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
                 )
-        return b"".join(chunks)
+        return bytes(received)
 
     async def skip_rest(self) -> None:
         """Receive and discard the rest of the body.

@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from countersign.kube.document import ALTERED, Json, JsonObject, get_mapping, parse_json
-from countersign.kube.json_text import JsonText, cut_deep_values, decode_with_replacement
+from countersign.kube.json_text import JsonText, cut_deep_values, replace_invalid_unicode
 
 MAX_DEPTH: Final = 200
 """Objects and lists at this depth become null. Everything above can be copied and rendered."""
@@ -96,9 +96,10 @@ def decode_object(
         kept = ((key, text.find(key)) for key in ("apiVersion", "kind", "metadata"))
         members = [b'"%s":%s' % (key.encode(), bytes(value)) for key, value in kept if value]
         text = JsonText.scan(b"{%s}" % b",".join(members))
-    readable = decode_with_replacement(bytes(text))
+    readable = replace_invalid_unicode(bytes(text))
     if alteration and text.reaches_depth(MAX_DEPTH):
-        readable = cut_deep_values(readable, MAX_DEPTH)
+        # In Latin-1, no character takes more than one byte of memory.
+        readable = cut_deep_values(readable.decode("latin-1"), MAX_DEPTH).encode("latin-1")
     document = _parse_object(readable)
 
     metadata = dict(get_mapping(document, "metadata"))
@@ -109,7 +110,7 @@ def decode_object(
     return {**document, "metadata": metadata} if metadata else document
 
 
-def _parse_object(raw: bytes | str) -> Json:
+def _parse_object(raw: bytes) -> Json:
     document = parse_json(raw)
     if not isinstance(document, dict):
         raise ValueError("expected a JSON object")  # noqa: TRY004  # like any other invalid JSON

@@ -158,15 +158,16 @@ def _blank_strings(raw: bytes | bytearray) -> bytearray:
     return blanked
 
 
-def decode_with_replacement(raw: bytes) -> str:
+def replace_invalid_unicode(raw: bytes) -> bytes:
     """The JSON text, with U+FFFD for each invalid byte and each lone surrogate."""
-    text = raw.decode(errors="replace")
+    chunks = (raw[start : start + _CHUNK_BYTES] for start in range(0, len(raw), _CHUNK_BYTES))
+    valid = b"".join(text.encode() for text in codecs.iterdecode(chunks, "utf-8", "replace"))
     until_lone_surrogate = rf"({_VALID_ESCAPES})(?:\\{_SURROGATE})?"
-    return re.sub(until_lone_surrogate, _replace_lone_surrogate, text)
+    return re.sub(until_lone_surrogate.encode(), _replace_lone_surrogate, valid)
 
 
-def _replace_lone_surrogate(found: re.Match[str]) -> str:
-    return found[1] if found.end(1) == found.end() else found[1] + "\ufffd"
+def _replace_lone_surrogate(found: re.Match[bytes]) -> bytes:
+    return found[1] if found.end(1) == found.end() else found[1] + "\ufffd".encode()
 
 
 def cut_deep_values(text: str, max_depth: int) -> str:

@@ -40,6 +40,7 @@ from countersign.decision.classify import (
     UnrecognizedRequest,
     classify_request,
 )
+from countersign.decision.identify import Agent
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
@@ -130,6 +131,26 @@ class AdmissionPipeline:
         admission = Admission(request, deadline, self._dependencies)
         answer = await self._fail_closed(admission, rules=rules)  # Steps 1 to 5
         return self._record(admission, answer, started)  # Step 6
+
+    def deny_oversized_request(self, header: Request) -> AdmissionAnswer | None:
+        """Deny and record an agent's request whose objects do not fit into memory.
+
+        For anybody else, the webhook's failure policy decides, so the result is None.
+        """
+        try:
+            snapshot = self._dependencies.state.snapshot()
+        except CannotDecideError:
+            return None
+        who = snapshot.identify(header.user)
+        if not isinstance(who, Agent):
+            return None
+        namespace = "" if header.kind == NAMESPACES else header.namespace
+        target = Target(header.group, "", header.resource, header.target_name, namespace)
+        context = denial.DenialContext(who, header.operation, target, snapshot.cluster.name)
+        answer = denial.deny_unreadable_object(context, "it has too many values, or is too large")
+        answer = annotate_answer(header, snapshot, DenyVerdict(answer.reason), answer)
+        now = self._dependencies.clock.monotonic()
+        return self._record(Admission(header, now, self._dependencies), answer, now)
 
     async def _fail_closed(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
         """Run steps 1 to 5, and turn every error into a denial, except for a revocation."""

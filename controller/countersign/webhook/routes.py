@@ -63,6 +63,9 @@ class ReviewService(Protocol):
         request without a record.
         """
 
+    def deny_oversized_request(self, header: Request) -> AdmissionAnswer | None:
+        """The recorded denial of a review that is too large, or None for an HTTP error."""
+
 
 class EndpointMetrics(EndpointCounters, Protocol):
     """The routes count requests. The service counts decisions."""
@@ -72,7 +75,13 @@ class EndpointMetrics(EndpointCounters, Protocol):
 
 
 def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> APIRouter:
-    router = create_admission_review_router(metrics)
+    async def answer_unreadable(header: Request, status: HTTPStatus) -> Response | None:
+        is_oversized = status is HTTPStatus.REQUEST_ENTITY_TOO_LARGE
+        if is_oversized and (answer := service.deny_oversized_request(header)):
+            return HttpReply(HTTPStatus.OK, encode_admission_response(header.uid, answer))
+        return None
+
+    router = create_admission_review_router(metrics, answer_unreadable=answer_unreadable)
 
     @router.post(PATH)
     async def validate(request: HttpRequest) -> Response:
