@@ -7,6 +7,7 @@ what an independent parser reads, and so must the copy in the history.
 
 import base64
 import json
+import sys
 from typing import Any, Final
 
 from countersign.features.undo.history.drafts import draft_entry
@@ -25,7 +26,6 @@ _REVIEW: Final = (
     b'"resource":{"group":"example.com","version":"v1","resource":"things"},'
     b'"operation":"%s","userInfo":{"username":"erin"},"object":%s,"oldObject":%s}}'
 )
-_TOO_DEEP: Final[dict[str, Any]] = {}
 
 
 def one(data: bytes) -> str:
@@ -33,7 +33,7 @@ def one(data: bytes) -> str:
     try:
         [listed] = parse_api_json(b'{"items":[%s]}' % data)["items"]
     except (ValueError, KeyError):
-        if stored is not None and stored is not _TOO_DEEP:
+        if stored is not None:
             raise
         return "refused: no JSON object"
     if stored is None:
@@ -67,18 +67,20 @@ def _parse_independently(data: bytes) -> dict[str, Any] | None:
             raise ValueError("no stored object has these keys")
         return dict(pairs)
 
+    limit = sys.getrecursionlimit()
+    sys.setrecursionlimit(10_000)  # The API server's limit on nesting
     try:
         text = data.decode(errors="surrogateescape")
         tree = json.loads(text, object_pairs_hook=build_object, parse_constant=int)
-    except RecursionError:
-        return _TOO_DEEP
-    except ValueError:
+    except (ValueError, RecursionError):
         return None
+    finally:
+        sys.setrecursionlimit(limit)
     return tree if isinstance(tree, dict) else None
 
 
 def _compare(reading: Any, stored: dict[str, Any]) -> None:
-    if stored is _TOO_DEEP or get_alteration(reading):
+    if get_alteration(reading):
         return
     if get_dropped_oddity(reading):
         stored = {**stored, "metadata": {**stored["metadata"], "managedFields": []}}
