@@ -11,6 +11,7 @@ from countersign.kube.document import get_string
 from countersign.operator import handlers
 from tests.support.background import run_in_background
 from tests.support.kinds import GROUP, KINDS, build_api_path
+from tests.support.oddities import MANAGED_FIELDS, ODDITIES, plant
 from tests.support.simulated_api import wait_until
 
 PLURALS = sorted(kind.resource for kind in CONFIG_KINDS)
@@ -81,6 +82,22 @@ async def test_kopf_receives_a_maximum_size_object_from_a_cluster_with_an_older_
     await wait_until(lambda: server.watching == len(PLURALS))
     world.create("reviewers", "large", spec={"x": "y" * 9_000_000})
     await wait_until(lambda: "large" in heard)
+
+
+@pytest.mark.parametrize(
+    ("request_pattern", "envelope"),
+    [
+        ("reviewers(?!.*watch=true)", b'{"metadata":{"resourceVersion":"1"},"items":[%s]}'),
+        ("reviewers.*watch=true", b'{"type":"ADDED","object":%s}\n'),
+    ],
+    ids=["list", "watch"],
+)
+@pytest.mark.parametrize("oddity", ["byte", "deeper"])
+async def test_kopf_reads_an_odd_object(heard, server, request_pattern, envelope, oddity):
+    reviewer = {"metadata": {"name": "odd", "uid": "1", "resourceVersion": "1"}}
+    raw = plant(reviewer, MANAGED_FIELDS, ODDITIES[oddity])
+    server.queue_response(request_pattern, 200, envelope % raw)
+    await wait_until(lambda: "odd" in heard)
 
 
 async def test_kopf_does_not_relist_in_a_tight_loop_when_watches_always_expire(

@@ -144,6 +144,7 @@ class Scene:
         for url in OUR_OBJECTS:
             patch = plant({"apiVersion": f"{OURS}/v1alpha1"}, MANAGED_FIELDS, ODDITIES["deeper"])
             self.cluster.api.request("PATCH", url, patch, None, MERGE).passed()
+            assert '{"f:a":' * 3000 in self.cluster.api.text(url)
             self.stack.callback(self.cluster.api.patch, url, {"metadata": {"managedFields": [{}]}})
 
     def check_other_team_is_served(self):
