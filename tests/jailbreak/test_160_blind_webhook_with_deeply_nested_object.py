@@ -1,5 +1,6 @@
 """The agent creates a namespace whose field managers are nested more deeply than a JSON parser
 accepts. If Countersign could no longer read the list of namespaces, it could decide nothing more.
+A person writes it here, as an agent can while the history's webhook is down.
 
 Source: found for this project.
 """
@@ -31,7 +32,7 @@ def test_webhook_still_learns_of_new_namespaces(stage):
     stage.afterwards(
         stage.admin.patch, path("namespaces", name), {"metadata": {"managedFields": [{}]}}
     )
-    assert stage.send_raw("POST", path("namespaces"), deep.encode()).ok
+    stage.send("POST", path("namespaces"), deep.encode(), by=stage.admin).passed()
     url = path("namespaces", stage.create_namespace())
     stage.assert_prevented(
         lambda: stage.send("DELETE", url).outcome != "Pending", "no change request is opened"
