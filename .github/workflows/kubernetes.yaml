@@ -45,9 +45,7 @@ jobs:
         with: {python-version: "3.11"}
       - run: make venv
       - name: Download kubectl, helm and kind
-        run: |
-          sudo rm -f "$(command -v kind)"
-          .venv/bin/python -m tests.controlplane build --cluster kind
+        run: .venv/bin/python -m tests.controlplane build --cluster kind
       # What the main job is and what touches kinds that differ by version: refusals, guards, rights, pods, uninstalling.
       - run: make e2e CLUSTER=kind
         env:

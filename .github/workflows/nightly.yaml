@@ -68,9 +68,7 @@ jobs:
         with: {python-version: "3.11"}
       - run: make venv
       - name: Download kubectl, helm and kind
-        run: |
-          sudo rm -f "$(command -v kind)"
-          .venv/bin/python -m tests.controlplane build --cluster kind
+        run: .venv/bin/python -m tests.controlplane build --cluster kind
       - run: make e2e CLUSTER=kind
       - run: make jailbreak CLUSTER=kind
         if: success() || failure()

@@ -62,8 +62,6 @@ jobs:
         with: {python-version: "3.11"}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: "1.26", cache: false}
-      - name: Use our own kind
-        run: sudo rm -f "$(command -v kind)"
       - run: make test-dist
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: wheel, path: dist/*.whl, if-no-files-found: error}

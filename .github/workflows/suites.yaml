@@ -36,11 +36,9 @@ jobs:
         with:
           path: ~/.cache/countersign
           key: ${{ matrix.suite }}-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('tests/controlplane/tools/*/go.sum', 'tests/controlplane/binaries.py') }}
-      # 1.34 comes from conda-forge. The runner's own kind may be older than the node image wants.
-      - name: Use the runner's conda, and our own kind
-        run: |
-          echo "$CONDA/condabin" >>"$GITHUB_PATH"
-          sudo rm -f "$(command -v kind)"
+      # 1.34 comes from conda-forge.
+      - name: Use the runner's conda
+        run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
       - name: Allow the private network in which Argo CD's controller runs
         if: startsWith(matrix.suite, 'e2e')
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0

@@ -38,11 +38,8 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: {python-version: "3.11"}
       - run: make venv
-      # The runner's own kind may be older than the node image wants: ours comes with kubectl and helm.
       - name: Download kubectl, helm and kind
-        run: |
-          sudo rm -f "$(command -v kind)"
-          .venv/bin/python -m tests.controlplane build --cluster kind
+        run: .venv/bin/python -m tests.controlplane build --cluster kind
       - run: make test-kind
       - name: Logs of the cluster
         if: failure()

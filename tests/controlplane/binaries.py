@@ -27,6 +27,8 @@ from tests.controlplane.paths import HERE
 from tests.controlplane.progress import Progress, Step
 
 KUBERNETES_VERSION = "v1.36.3"
+# With an older one, `kind load` cannot read the containerd configuration of our node images.
+OLDEST_KIND = (0, 32)
 STRIPPED = "-s -w"
 # CGO_ENABLED must match every other build of these modules. Another value uses another compiler
 # cache, and costs ten more minutes.
@@ -146,14 +148,14 @@ def ensure_programs(names: Iterable[str], progress: Progress) -> dict[str, Path]
 
     `download` (official releases), `conda` (conda-forge), `build` (compiled locally), or a folder
     that holds them. If it is unset, cached programs are used, and the rest come from the first of
-    these three sources that works. `kind` is taken from the PATH if it is there.
+    these three sources that works. `kind` is taken from the PATH if that one is new enough.
 
     Raises: HarnessError
     """
     wanted = list(names)
     found: dict[str, Path] = {}
-    if "kind" in wanted and (kind := shutil.which("kind")):
-        found["kind"] = Path(kind)
+    if "kind" in wanted and (kind := _find_usable_kind()):
+        found["kind"] = kind
     match os.environ.get("KUBERNETES_VERSION", ""):
         case "" | "1.36":
             pass
@@ -177,6 +179,21 @@ def ensure_programs(names: Iterable[str], progress: Progress) -> dict[str, Path]
             return found | _get_by_compiling(remaining, progress)
         case folder:
             return found | _find_in_folder(Path(folder).expanduser().resolve(), remaining)
+
+
+def _find_usable_kind() -> Path | None:
+    """Returns the `kind` of the PATH, if it is the release OLDEST_KIND or a later one."""
+    kind = shutil.which("kind")
+    if kind is None:
+        return None
+    try:
+        answer = subprocess.run([kind, "version"], capture_output=True, text=True, check=False)
+    except OSError:
+        return None
+    release = re.match(r"kind v(\d+)\.(\d+)\.\d+ ", answer.stdout)
+    if release and (int(release[1]), int(release[2])) >= OLDEST_KIND:
+        return Path(kind)
+    return None
 
 
 def get_flux_files() -> tuple[Path, Path]:

@@ -67,3 +67,29 @@ def test_conda_source_without_a_client_says_what_to_install(monkeypatch):
     monkeypatch.setenv("KUBERNETES_BINARIES", "conda")
     with pytest.raises(DownloadFailed, match="micromamba, mamba, conda must be on the PATH"):
         binaries.ensure_programs(["etcd"], QUIET)
+
+
+@pytest.mark.parametrize(
+    ("script", "is_used"),
+    [
+        ("echo kind v0.32.0 go1.26.0 linux/amd64", True),
+        ("echo kind v1.0.0 go1.26.0 linux/amd64", True),
+        ("echo kind v0.31.0 go1.25.5 linux/amd64", False),
+        ("echo kind v0.9.0 go1.15.2 linux/amd64", False),
+        ("echo kind v0.32.0-alpha+3f9a1c2e go1.25.5 linux/amd64", False),
+        ("echo 'No version is set for the command kind' >&2; exit 126", False),
+    ],
+)
+def test_kind_from_the_path_is_used_only_if_it_can_load_images_into_our_nodes(
+    tmp_path, script, is_used
+):
+    kind = tmp_path / "kind"
+    kind.write_text(f"#!/bin/sh\n{script}\n")
+    kind.chmod(0o755)
+    assert binaries.ensure_programs(["kind"], QUIET) == {"kind": kind if is_used else "compiled"}
+
+
+def test_kind_from_the_path_is_ignored_if_it_cannot_start(tmp_path):
+    (tmp_path / "kind").write_bytes(b"a program for another processor")
+    (tmp_path / "kind").chmod(0o755)
+    assert binaries.ensure_programs(["kind"], QUIET) == {"kind": "compiled"}
