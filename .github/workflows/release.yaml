@@ -170,7 +170,7 @@ jobs:
             "$CHARTS/countersign:artifacthub.io"
 
   release:
-    name: the plugin, and the notes
+    name: a draft with the wheel and the notes
     needs: [version, chart]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
@@ -178,7 +178,7 @@ jobs:
       REGISTRY: ${{ needs.version.outputs.registry }}
       VERSION: ${{ needs.version.outputs.version }}
     permissions:
-      contents: write # makes the release
+      contents: write # creates the release
       id-token: write # as above
       attestations: write
     steps:
@@ -189,12 +189,13 @@ jobs:
         with: {name: wheel, path: dist}
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with: {subject-path: dist/*}
-      - name: Release
+      # An immutable release accepts no file once it is published, so the job `krew` publishes it.
+      - name: Create the draft
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
           .github/release-notes "$REGISTRY" dist/*.whl >notes.md
-          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "Countersign $VERSION" --notes-file notes.md \
+          gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "Countersign $VERSION" --notes-file notes.md \
             --prerelease="$([[ $VERSION = *-* ]] && echo true || echo false)"
       # This job is logged in nowhere. GitHub has no way to publish a package but its web page.
       - name: Say which packages strangers cannot pull
@@ -212,8 +213,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Python's images have older libraries than the runners, so that the plugin runs on more systems. For Macs with Intel's processors,
-        # cryptography has no wheels.
+        # Python's images have older libraries than the runners, so that the plugin runs on more systems. .github/krew-manifest names
+        # the glibc that they need. For Macs with Intel's processors, cryptography has no wheels.
         include:
           - {runner: ubuntu-24.04, container: "python:3.11-bookworm"}
           - {runner: ubuntu-24.04-arm, container: "python:3.11-bookworm"}
@@ -245,15 +246,15 @@ jobs:
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: "plugin-${{ runner.os }}-${{ runner.arch }}", path: dist}
 
-  # Publishes the archives of the platforms that passed, even if others failed.
+  # Publishes the release with the archives of the platforms that passed, even if none did.
   krew:
-    name: the plugin for krew
+    name: add the plugin for krew, and publish
     needs: [release, bundle]
     if: ${{ !cancelled() && needs.release.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
-      contents: write # adds to the release
+      contents: write # adds to the release, and publishes it
       id-token: write # as above
       attestations: write
     steps:
@@ -262,10 +263,16 @@ jobs:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: {pattern: plugin-*, path: dist, merge-multiple: true}
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
+        if: hashFiles('dist/*')
         with: {subject-path: dist/*}
       - name: Add them to the release, with krew's manifest
+        if: hashFiles('dist/*')
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
           .github/krew-manifest dist >countersign.yaml
           gh release upload "$GITHUB_REF_NAME" dist/* countersign.yaml --clobber
+      - name: Publish
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release edit "$GITHUB_REF_NAME" --draft=false

@@ -21,6 +21,12 @@ from tests.docs.pages import load_page
 DIGEST = f"sha256:{'5f' * 32}"
 REPOSITORY = "ghcr.io/example/countersign"
 RELEASE = ROOT / ".github/workflows/release.yaml"
+TAGGED = {
+    "GITHUB_SERVER_URL": "https://github.com",
+    "GITHUB_REPOSITORY": "Acme-Inc/countersign",
+    "GITHUB_REF_NAME": "v1.2.3",
+}
+FILES_AT_TAG = "https://github.com/Acme-Inc/countersign/blob/v1.2.3"
 
 
 def test_workflows_use_only_pinned_actions_and_no_inline_expressions() -> None:
@@ -76,14 +82,9 @@ def test_chart_metadata_and_readme_link_to_existing_files() -> None:
 def test_krew_manifest_lists_an_archive_for_each_platform(tmp_path: Path) -> None:
     for platform in ("darwin-arm64", "windows-amd64"):
         (tmp_path / f"kubectl-countersign-{platform}.tar.gz").write_text(platform)
-    release = {
-        "GITHUB_SERVER_URL": "https://github.com",
-        "GITHUB_REPOSITORY": "Acme-Inc/countersign",
-        "GITHUB_REF_NAME": "v1.2.3",
-    }
     command = [ROOT / ".github/krew-manifest", tmp_path]
     made = subprocess.run(
-        command, env={**os.environ, **release}, capture_output=True, text=True, check=True
+        command, env={**os.environ, **TAGGED}, capture_output=True, text=True, check=True
     ).stdout
     mac, windows = yaml.safe_load(made)["spec"]["platforms"]
     assert mac["selector"]["matchLabels"] == {"os": "darwin", "arch": "arm64"}
@@ -92,6 +93,14 @@ def test_krew_manifest_lists_an_archive_for_each_platform(tmp_path: Path) -> Non
     )
     assert mac["sha256"] == hashlib.sha256(b"darwin-arm64").hexdigest()
     assert (mac["bin"], windows["bin"]) == ("kubectl-countersign", "kubectl-countersign.exe")
+    assert "glibc 2.35 or newer" in yaml.safe_load(made)["spec"]["caveats"]
+
+
+def test_linux_archives_are_built_on_the_system_whose_glibc_the_caveats_name() -> None:
+    """After a change of this image, correct the version in .github/krew-manifest."""
+    platforms = yaml.safe_load(RELEASE.read_text())["jobs"]["bundle"]["strategy"]["matrix"]
+    linux = [each for each in platforms["include"] if each["runner"].startswith("ubuntu")]
+    assert {each.get("container") for each in linux} == {"python:3.11-bookworm"}
 
 
 def test_krew_manifest_needs_at_least_one_archive(tmp_path: Path) -> None:
@@ -107,13 +116,91 @@ def test_a_failing_platform_neither_cancels_the_others_nor_skips_their_upload() 
     assert "!cancelled()" in jobs["krew"]["if"]
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.1.0-rc1"])
-def test_the_manual_verifies_the_identity_that_signs_a_release(version: str) -> None:
+@pytest.mark.parametrize("has_archives", [True, False])
+def test_release_is_published_after_its_last_upload(tmp_path: Path, has_archives: bool) -> None:
+    """An immutable release accepts no file once it is published."""
+    shutil.copytree(ROOT / ".github", tmp_path / ".github")
+    shutil.copy(ROOT / "CHANGELOG.md", tmp_path)
+    (tmp_path / "dist").mkdir()
+    (tmp_path / "dist/plugin.whl").touch()
+    [create] = run_gh_steps("release", tmp_path)
+    assert create[:4] == ["release", "create", "v1.2.3", "dist/plugin.whl"]
+    assert "--draft" in create
+
+    shutil.rmtree(tmp_path / "dist")  # Each job has a checkout of its own.
+    archive = "dist/kubectl-countersign-linux-amd64.tar.gz"
+    uploads = []
+    if has_archives:
+        (tmp_path / "dist").mkdir()
+        (tmp_path / archive).touch()
+        uploads = [["release", "upload", "v1.2.3", archive, "countersign.yaml", "--clobber"]]
+    publish = ["release", "edit", "v1.2.3", "--draft=false"]
+    assert run_gh_steps("krew", tmp_path) == [*uploads, publish]
+
+
+def run_gh_steps(job: str, checkout: Path) -> list[list[str]]:
+    """Runs the steps of a job that call `gh`, and returns the arguments of each call."""
+    conditions = {None: True, "hashFiles('dist/*')": any(checkout.glob("dist/*"))}
+    steps = yaml.safe_load(RELEASE.read_text())["jobs"][job]["steps"]
+    scripts = [
+        step["run"]
+        for step in steps
+        if "gh release" in step.get("run", "") and conditions[step.get("if")]
+    ]
+    calls = subprocess.check_output(
+        ["bash", "-euc", "\n".join(['gh() { echo "$@"; }', *scripts])],
+        cwd=checkout,
+        env={**os.environ, **TAGGED, "VERSION": "1.2.3", "REGISTRY": "ghcr.io/acme-inc"},
+        text=True,
+    )
+    return [call.split() for call in calls.splitlines()]
+
+
+def build_release_notes(folder: Path, changelog: str) -> str:
+    shutil.copytree(ROOT / ".github", folder / ".github")
+    (folder / "CHANGELOG.md").write_text(changelog)
+    command = [folder / ".github/release-notes", "ghcr.io/acme-inc", "dist/plugin.whl"]
+    return subprocess.check_output(command, env={**os.environ, **TAGGED}, text=True)
+
+
+def test_release_notes_link_to_the_changes_for_existing_installations(tmp_path: Path) -> None:
+    notes = build_release_notes(
+        tmp_path,
+        "# Changelog\n## 1.2.3\nA [feature](docs/a.md#b).\n"
+        "### Changes for existing installations\nOLD\n#### Statuses\nOLD\n"
+        "### Fixes\nA fix.\n"
+        "## 1.2.2\nOLD\n### Changes for existing installations\nOLD\n",
+    )
+    assert f"A [feature]({FILES_AT_TAG}/docs/a.md#b)." in notes
+    assert notes.count(f"({FILES_AT_TAG}/CHANGELOG.md#changes-for-existing-installations)") == 1
+    assert "### Fixes\nA fix." in notes
+    assert "OLD" not in notes
+
+
+def test_release_notes_do_not_link_to_the_changes_of_an_earlier_release(tmp_path: Path) -> None:
+    changelog = "## 1.2.3\nA fix.\n## 1.2.2\n### Changes for existing installations\n"
+    assert "existing" not in build_release_notes(tmp_path, changelog)
+
+
+def test_release_notes_link_to_what_their_helm_install_costs(tmp_path: Path) -> None:
+    notes = build_release_notes(tmp_path, (ROOT / "CHANGELOG.md").read_text())
+    linked = re.findall(rf"{re.escape(FILES_AT_TAG)}/([\w./-]+)#([\w-]+)", notes)
+    guide = "docs/installation/install.md"
+    assert {(guide, "secrets-are-copied"), (guide, "disks-are-retained")} <= set(linked)
+    assert [anchor for file, anchor in linked if anchor not in load_page(file).anchors()] == []
+
+
+@pytest.mark.parametrize(
+    ("repository", "version"), [("Acme/countersign", "0.1.0"), ("Acme/Four.Eyes", "0.1.0-rc1")]
+)
+def test_the_manual_verifies_the_identity_that_signs_a_release(
+    repository: str, version: str
+) -> None:
     blocks = load_page("docs/installation/install.md").blocks()
     [script] = [block.text for block in blocks if "cosign verify" in block.text]
-    prelude = f'owner=Acme version={version}; cosign() {{ echo "$@"; }}\n'
+    prelude = f'repository={repository} version={version}; cosign() {{ echo "$@"; }}\n'
     arguments = subprocess.check_output(["sh", "-c", prelude + script], text=True).split()
-    workflow = f"https://github.com/Acme/countersign/{RELEASE.relative_to(ROOT)}"
+    workflow = f"https://github.com/{repository}/{RELEASE.relative_to(ROOT)}"
     assert f"ghcr.io/acme/countersign:{version}" in arguments
     assert arguments[-2:] == ["--certificate-identity", f"{workflow}@refs/tags/v{version}"]
 
