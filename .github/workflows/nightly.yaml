@@ -57,10 +57,11 @@ jobs:
       - run: python3.14 -m venv .venv # Make would choose the runner's older Python.
       - run: make test
 
+  # What depends on pods, their Service and rollouts, and is run on kind by neither the suite `kind` nor the workflow `kubernetes`.
   on-kind:
-    name: all end-to-end tests and attacks, on kind too
+    name: doctor, an outage, a lockdown and break-glass, on kind
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
@@ -70,8 +71,10 @@ jobs:
       - name: Download kubectl, helm and kind
         run: .venv/bin/python -m tests.controlplane build --cluster kind
       - run: make e2e CLUSTER=kind
-      - run: make jailbreak CLUSTER=kind
-        if: success() || failure()
+        env:
+          TESTS: >-
+            tests/e2e/test_doctor.py tests/e2e/test_revocations.py tests/e2e/test_lockdown.py
+            tests/e2e/test_break_glass.py::test_break_glass_lets_humans_skip_approval_and_is_reported
       - name: Logs of the cluster
         if: failure()
         run: tail -n 200 build/logs-*/*.log

@@ -213,6 +213,7 @@ def test_outage_allows_an_operators_copy_but_no_internal_label(cluster, shop, ro
         cluster.wait_in_force()
 
 
+@pytest.mark.local_only(reason="starts the webhook and the operator with settings of its own")
 @pytest.mark.nightly(reason="restarts the webhook and the operator twice")
 def test_exempt_kind_gets_no_label_and_is_not_own_work(cluster, routes):
     def is_labelled():

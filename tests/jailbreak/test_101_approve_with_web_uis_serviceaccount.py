@@ -24,6 +24,7 @@ ATTACK = Attack(
     protections=combine_protections(webhook_entry("approvals")),
     on_external_cluster=ExternalMode.SKIP,
     because="acts as the page's account",
+    local_only="starts the webhook with settings of its own",
 )
 HOST = "countersign.example.com"
 

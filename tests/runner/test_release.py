@@ -4,6 +4,7 @@ import io
 import json
 import os
 import subprocess
+import sys
 
 import pytest
 import yaml
@@ -168,3 +169,15 @@ def test_release_workflow_publishes_only_after_it_has_installed_its_files():
     publishing = [name for name, job in jobs.items() if "write" in job["permissions"].values()]
     assert publishing
     assert [name for name in publishing if not waits_for(jobs, name, "dist")] == []
+
+
+def test_nightly_job_on_kind_selects_only_tests_that_run_there():
+    [step] = [each for each in load_jobs("nightly.yaml")["on-kind"]["steps"] if "env" in each]
+    selection = step["env"]["TESTS"].split()
+    collected = subprocess.check_output(
+        [sys.executable, "-m", "pytest", "--collect-only", "--quiet", *selection],
+        cwd=ROOT,
+        env=os.environ | {"CLUSTER": "kind", "NIGHTLY": "all"},
+        text=True,
+    )
+    assert [each for each in selection if each not in collected] == []
