@@ -45,7 +45,7 @@ ON_KIND ?= main_job
 # Seconds of fuzzing, for all targets together.
 SECONDS ?= 60
 
-.PHONY: help quick venv generate schemas lint format types imports membership browser unit unit-fast unit-slow fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds dist test-dist test essential test-more test-all test-kind test-release up down logs demo bench docs samples recording screenshots
+.PHONY: help quick venv audit generate schemas lint format types imports membership browser unit unit-fast unit-slow fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds dist test-dist test essential test-more test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -84,10 +84,14 @@ $(STAMP): requirements-dev.lock pyproject.toml
 	@$(call install,--no-deps -e .)
 	@touch $@
 
-# Only `make docs` needs these packages: tests/docs checks links and navigation without them.
-$(VENV)/.docs: requirements-docs.lock $(STAMP)
-	@$(call install,--require-hashes -r requirements-docs.lock)
+# Only `make docs` and `make audit` need these packages. tests/docs checks links and navigation without them.
+$(VENV)/.docs $(VENV)/.audit: $(VENV)/.%: requirements-%.lock $(STAMP)
+	@$(call install,--require-hashes -r $<)
 	@touch $@
+
+# With --strict, a package that PyPI's database does not answer for is a failure too.
+audit: $(VENV)/.audit ## Checks the image's locked packages for known vulnerabilities (needs pypi.org)
+	$(RUN) pip_audit --strict --disable-pip --require-hashes -r requirements.lock
 
 docs: $(VENV)/.docs ## The documentation as a site in build/docs; SERVE=8000 shows it at http://localhost:8000
 	@rm -rf build/docs

@@ -45,6 +45,17 @@ jobs:
         if: failure()
         with: {name: fuzz-findings, path: .fuzz/finding-*, include-hidden-files: true}
 
+  audit:
+    name: known vulnerabilities in the image's packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with: {python-version: "3.11"}
+      - run: make audit
+
   newest-python:
     name: make test with Python 3.14, since the plugin runs on its user's Python
     runs-on: ubuntu-24.04

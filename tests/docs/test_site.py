@@ -4,6 +4,7 @@ test_pages.py checks links and anchors.
 
 import re
 import runpy
+from collections import Counter
 
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_all_pages
@@ -22,13 +23,17 @@ def test_each_page_is_in_the_navigation() -> None:
     assert _PAGES.keys() - listed == {_SITE["root_doc"]}, "link to it from docs/README.md"
 
 
-def test_docs_and_dev_lock_files_pin_shared_packages_identically() -> None:
-    """Both lock files are installed into the same virtual environment."""
-    locks = [
-        (ROOT / name).read_text() for name in ("requirements-dev.lock", "requirements-docs.lock")
-    ]
-    tests, site = (dict(re.findall(r"^([\w.-]+)==([^\s;]+)", text, re.MULTILINE)) for text in locks)
-    assert "sphinx" in site
-    assert {
-        name: version for name, version in site.items() if tests.get(name, version) != version
-    } == {}
+def test_lock_files_pin_shared_packages_identically() -> None:
+    """These lock files are installed into the same virtual environment."""
+    pins = {
+        pin
+        for group in ("dev", "docs", "audit")
+        for pin in re.findall(
+            r"^([\w.-]+)==([^\s;]+)",
+            (ROOT / f"requirements-{group}.lock").read_text(),
+            re.MULTILINE,
+        )
+    }
+    versions = Counter(name for name, _ in pins)
+    assert {"pytest", "sphinx", "pip-audit"} <= versions.keys()
+    assert [name for name, count in versions.items() if count > 1] == []

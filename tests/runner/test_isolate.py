@@ -49,7 +49,8 @@ def test_homes_of_ended_processes_are_removed(tmp_path):
 def test_make_isolates_every_command_that_runs_tests_or_the_product():
     targets = re.findall(r"^([a-z0-9-]+):.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
     # test-release only calls make.
-    command = ["make", "--dry-run", "--old-file=.venv/.installed", "--old-file=.venv/.docs"]
+    command = ["make", "--dry-run", "--old-file=.venv/.installed"]
+    command += ["--old-file=.venv/.docs", "--old-file=.venv/.audit"]
     command += [each for each in targets if each != "test-release"]
     printed = subprocess.check_output(
         command, cwd=ROOT, env={"PATH": os.environ["PATH"]}, text=True
