@@ -1,4 +1,4 @@
-# `make` alone lists what there is. Everything that a fresh machine lacks is installed into .venv and ~/.cache/countersign.
+# `make` alone lists the targets, in the groups and the order of this file. Everything that a fresh machine lacks is installed into .venv and ~/.cache/countersign.
 
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
@@ -47,24 +47,163 @@ SECONDS ?= 60
 
 .PHONY: help quick venv audit generate schemas lint format types imports membership browser unit unit-fast unit-slow fuzz planted-faults control-plane flux crds argo-cd e2e jailbreak conformance chaos compare-builds dist test-dist test essential test-more test-all test-kind test-release up down logs demo bench docs samples recording screenshots
 
-help: ## This list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+##@ Start here
+
+demo: venv ## Shows the main job: an agent's deletion is denied, and a second person approves it; PLAIN=1: without the plugin
+	@$(RUN) tests.demo
+
+# What is quick comes first, and the first failure ends it.
+test: lint types imports unit-fast essential ## Runs lint, types and most unit tests, and on a real API server the main job and the chief attacks
+
+up: venv ## Starts a local cluster with Countersign for you to try
+	@$(RUN) tests.controlplane up
+
+down: venv ## Stops that cluster, and removes its state
+	@$(RUN) tests.controlplane down
+
+logs: venv ## Updates that cluster's logs in .cluster/logs, and lists them
+	@$(RUN) tests.controlplane logs
+
+help: ## Prints this list
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
-	@echo "  up, down, e2e, jailbreak, test and demo take CLUSTER=local (the default) or CLUSTER=kind."
-	@echo "  KUBERNETES_BINARIES=download, conda (conda-forge), build (compile them) or a folder: where kube-apiserver, etcd, kubectl and helm come from."
+	@echo "up, down, e2e, jailbreak, test and demo take CLUSTER=local (the default) or CLUSTER=kind."
+	@echo "KUBERNETES_BINARIES=download, conda (conda-forge), build (compile them) or a folder: where kube-apiserver, etcd, kubectl and helm come from."
+
+##@ Change the code
 
 # The tests of a folder of the package are in the folder of tests with its name. Those of the chart and of the docs read all of either.
 CHANGED = { git diff --name-only HEAD~1; git ls-files --others --exclude-standard; } | \
 	sed -nE 's,^(controller/countersign|tests)/([a-z_]+)/.*,tests/\2,p; s,^(charts|docs)/.*,tests/chart\ntests/docs,p' | \
 	sort -u | grep -v $(addprefix -e ,$(NOT_UNIT)) | while read -r folder; do ls $$folder/test_*.py 2>/dev/null; done
 
-quick: venv ## Lint, types, and the tests of the folders that you changed: within a minute, mostly
+quick: venv ## Runs lint, types, and the tests of the folders that you changed, usually within a minute
 	@$(RUN) ruff check --quiet && $(RUN) ruff format --check --quiet
 	@$(RUN) mypy & types=$$!; \
 	tests="$$($(CHANGED))"; if [ -n "$$tests" ]; then $(UNIT) $$tests; fi; status=$$?; \
 	wait $$types && exit $$status
 
-venv: $(STAMP) ## Python's packages, as locked, in .venv
+format: venv ## Formats the code
+	$(RUN) ruff format
+	$(RUN) ruff check --fix
+
+lint: venv ## Checks the style, and that generated files are up to date
+	$(RUN) ruff check
+	$(RUN) ruff format --check
+	$(RUN) tests.chart.reference --check
+	$(RUN) tests.chart.manifests --check
+
+types: venv ## Checks the source's types with mypy
+	$(RUN) mypy
+
+imports: venv ## Checks that each package imports only those below it
+	$(ISOLATE) $(VENV)/bin/lint-imports
+
+generate: venv ## Writes the generated files: CRDs, the values' schema, reference pages and deploy/manifests
+	$(RUN) tests.chart.reference
+	$(RUN) tests.chart.manifests
+	$(RUN) tests.compatibility.offered
+	$(RUN) tests.docs.reference
+
+schemas: venv ## Updates the tests' copies of Kubernetes' OpenAPI schemas (needs Go and the network)
+	$(RUN) tests.chart.make_schemas
+
+##@ Run more tests
+
+unit: browser ## Runs all tests that need no cluster
+	$(UNIT) $(UNIT_TESTS)
+
+unit-fast: venv
+	$(UNIT) --part=unit-fast $(UNIT_TESTS)
+
+unit-slow: browser
+	$(UNIT) --part=unit-slow $(UNIT_TESTS)
+
+essential: control-plane ## Runs the cluster tests of `make test`, which tests/essential.txt lists
+	NIGHTLY= $(CLUSTERS) $(ESSENTIAL)
+
+e2e: control-plane argo-cd ## Runs the end-to-end tests; PART=undo or TESTS='tests/e2e/test_quorum.py …' for some
+	$(CLUSTERS) $(if $(PART),--part=$(PART)) $(TESTS)
+
+# KUBECONFIG is passed on under another name: no other suite may ever touch the cluster that it names.
+# Its login program may need your home and any of your variables, so that run is not isolated.
+jailbreak: WORKERS := $(if $(KUBECONFIG),0,$(WORKERS))
+jailbreak: ISOLATE := $(if $(KUBECONFIG),,$(ISOLATE))
+jailbreak: $(if $(KUBECONFIG),venv,control-plane) ## Tries each known attack, and prints a table; KUBECONFIG=FILE: against your own cluster
+	JAILBREAK_KUBECONFIG="$(KUBECONFIG)" $(CLUSTERS) tests/jailbreak; status=$$?; cat build/jailbreak.md; exit $$status
+
+test-more: unit-slow control-plane ## Runs what `make test-all` adds: the slow unit tests, the tests that share a cluster, and the upgrade
+	$(CLUSTERS) --part=main $(ON_A_CLUSTER) $(addprefix --ignore=,$(ESSENTIAL))
+
+test-all: test test-more ## Runs what CI runs without Docker
+
+test-kind: ## Builds the image, installs the chart on kind, and tests the main job there (needs Docker)
+	@$(MAKE) --no-print-directory e2e CLUSTER=kind TESTS=tests/e2e PYTEST_ARGS="-m '$(ON_KIND)' $(PYTEST_ARGS)"
+
+membership: venv ## Checks that each test belongs to a suite, without running any
+	$(RUN) tests.runner.membership
+
+##@ Find faults and measure
+
+fuzz: venv ## Fuzzes the decisions and the parsers; SECONDS=60 for all targets together
+	$(RUN) tests.fuzz --seconds $(SECONDS)
+
+planted-faults: venv ## Checks that fuzzing finds each fault that we plant in the core
+	$(RUN) tests.fuzz.planted
+
+chaos: venv ## Injects faults into a kind cluster while agents and people work; CHAOS='frozen drain' for some (needs Docker)
+	$(RUN) tests.chaos $(CHAOS)
+
+conformance: venv ## Runs Kubernetes' own tests with and without Countersign; CONFORMANCE='standard/Agents …' for some
+	$(RUN) tests.conformance $(CONFORMANCE)
+
+bench: venv ## Measures latency, CPU and memory; BENCH='memory history' for some
+	@COUNTERSIGN_STATE=.cluster-bench $(RUN) tests.bench $(BENCH)
+
+# Only `make docs` and `make audit` need these packages. tests/docs checks links and navigation without them.
+$(VENV)/.docs $(VENV)/.audit: $(VENV)/.%: requirements-%.lock $(STAMP)
+	@$(call install,--require-hashes -r $<)
+	@touch $@
+
+# With --strict, a package that PyPI's database does not answer for is a failure too.
+audit: $(VENV)/.audit ## Checks the image's locked packages for known vulnerabilities (needs pypi.org)
+	$(RUN) pip_audit --strict --disable-pip --require-hashes -r requirements.lock
+
+##@ Build the manual
+
+docs: $(VENV)/.docs ## Builds the manual as a site in build/docs; SERVE=8000 shows it at http://localhost:8000
+	@rm -rf build/docs
+	@$(RUN) sphinx --quiet --fail-on-warning --doctree-dir build/docs-cache --conf-dir docs . build/docs
+	@echo "The documentation: $(CURDIR)/build/docs/index.html"
+	@$(if $(SERVE),echo "Served at http://localhost:$(SERVE) until you press Ctrl-C" && $(PY) -m http.server --bind 127.0.0.1 --directory build/docs $(SERVE))
+
+samples: control-plane ## Runs the manual's commands, and writes their real output into its pages
+	REFRESH_SAMPLES=1 CLUSTER=local $(PYTEST) tests/e2e/test_tutorial.py tests/e2e/test_commands.py
+
+recording: venv ## Records the demo as docs/demo.cast (for asciinema) and docs/demo.svg
+	@$(RUN) tests.demo record
+
+screenshots: venv ## Takes the screenshots of the web UI in docs/images
+	@$(RUN) tests.browser.screenshots
+
+##@ Release
+
+# Not isolated itself: it only calls make.
+test-release: venv ## Runs the suites that a release waits for; a second run resumes. SUITES='chaos kind' for any suites (needs Docker)
+	@$(PY) -m tests.runner.release $(SUITES)
+
+dist: venv ## Builds the files of a release in dist/: image, chart, wheel, and the plugin for krew (needs Docker)
+	$(RUN) tests.release
+
+test-dist: dist ## Installs those files on kind, and tests the main job with them
+	$(PYTEST) --timeout 900 $(PYTEST_ARGS) tests/release
+
+compare-builds: venv ## Checks that two builds of the image give the same bytes (needs Docker)
+	$(ISOLATE) deploy/compare-builds
+
+##@ Install tools
+
+venv: $(STAMP) ## Installs the locked Python packages into .venv
 
 # requirements-dev.lock has wheels only for these versions.
 HAS_WHEELS := import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))
@@ -84,67 +223,9 @@ $(STAMP): requirements-dev.lock pyproject.toml
 	@$(call install,--no-deps -e .)
 	@touch $@
 
-# Only `make docs` and `make audit` need these packages. tests/docs checks links and navigation without them.
-$(VENV)/.docs $(VENV)/.audit: $(VENV)/.%: requirements-%.lock $(STAMP)
-	@$(call install,--require-hashes -r $<)
-	@touch $@
-
-# With --strict, a package that PyPI's database does not answer for is a failure too.
-audit: $(VENV)/.audit ## Checks the image's locked packages for known vulnerabilities (needs pypi.org)
-	$(RUN) pip_audit --strict --disable-pip --require-hashes -r requirements.lock
-
-docs: $(VENV)/.docs ## The documentation as a site in build/docs; SERVE=8000 shows it at http://localhost:8000
-	@rm -rf build/docs
-	@$(RUN) sphinx --quiet --fail-on-warning --doctree-dir build/docs-cache --conf-dir docs . build/docs
-	@echo "The documentation: $(CURDIR)/build/docs/index.html"
-	@$(if $(SERVE),echo "Served at http://localhost:$(SERVE) until you press Ctrl-C" && $(PY) -m http.server --bind 127.0.0.1 --directory build/docs $(SERVE))
-
-generate: venv ## What is made from the models, from values.yaml and from the chart: CRDs, schema, pages, deploy/manifests
-	$(RUN) tests.chart.reference
-	$(RUN) tests.chart.manifests
-	$(RUN) tests.compatibility.offered
-	$(RUN) tests.docs.reference
-
-schemas: venv ## What each Kubernetes takes, from its own OpenAPI (needs Go and the network)
-	$(RUN) tests.chart.make_schemas
-
-lint: venv ## Style, and that generated files are up to date
-	$(RUN) ruff check
-	$(RUN) ruff format --check
-	$(RUN) tests.chart.reference --check
-	$(RUN) tests.chart.manifests --check
-
-format: venv ## Puts the code into the one format
-	$(RUN) ruff format
-	$(RUN) ruff check --fix
-
-types: venv ## mypy, strict, on the source; tests need no annotations
-	$(RUN) mypy
-
-imports: venv ## Which layer may import which
-	$(ISOLATE) $(VENV)/bin/lint-imports
-
-membership: venv ## Checks that each test belongs to a suite, without running any
-	$(RUN) tests.runner.membership
-
 # Without Chromium, only the tests that need it fail, and say what to do.
 browser: venv
 	-@$(RUN) tests.browser.chromium
-
-unit: browser ## Everything that needs no cluster
-	$(UNIT) $(UNIT_TESTS)
-
-unit-fast: venv
-	$(UNIT) --part=unit-fast $(UNIT_TESTS)
-
-unit-slow: browser
-	$(UNIT) --part=unit-slow $(UNIT_TESTS)
-
-fuzz: venv ## Chance against the core and the readers; SECONDS=60 for all of them
-	$(RUN) tests.fuzz --seconds $(SECONDS)
-
-planted-faults: venv ## Checks that fuzzing finds each of the faults that we plant in the core
-	$(RUN) tests.fuzz.planted
 
 # Downloaded, installed from conda-forge, or compiled, once: KUBERNETES_BINARIES.
 control-plane: venv
@@ -158,70 +239,3 @@ crds: venv ## Downloads the CRDs of Flux and the Gateway API, without which a te
 
 argo-cd: venv ## Installs Argo CD from conda-forge; without a conda client, tests/e2e/test_real_argo_cd.py is skipped
 	@$(RUN) tests.controlplane argo-cd
-
-e2e: control-plane argo-cd ## The main job and its edges, on a real cluster; PART=undo or TESTS='tests/e2e/test_quorum.py …' for some of it
-	$(CLUSTERS) $(if $(PART),--part=$(PART)) $(TESTS)
-
-# KUBECONFIG is passed on under another name: no other suite may ever touch the cluster that it names.
-# Its login program may need your home and any of your variables, so that run is not isolated.
-jailbreak: WORKERS := $(if $(KUBECONFIG),0,$(WORKERS))
-jailbreak: ISOLATE := $(if $(KUBECONFIG),,$(ISOLATE))
-jailbreak: $(if $(KUBECONFIG),venv,control-plane) ## Each attack that we know of, with a table; KUBECONFIG=FILE: against your own cluster
-	JAILBREAK_KUBECONFIG="$(KUBECONFIG)" $(CLUSTERS) tests/jailbreak; status=$$?; cat build/jailbreak.md; exit $$status
-
-conformance: venv ## Kubernetes' own tests, with and without; CONFORMANCE='standard/Agents …' for some of it
-	$(RUN) tests.conformance $(CONFORMANCE)
-
-chaos: venv ## What breaks costs agents a retry and people nothing: kind, 3 nodes; CHAOS='frozen drain' for some of it
-	$(RUN) tests.chaos $(CHAOS)
-
-compare-builds: venv ## Checks that two builds of the image give the same bytes (needs Docker)
-	$(ISOLATE) deploy/compare-builds
-
-dist: venv ## The files of a release in dist/: image, chart, wheel, and the plugin for krew (needs Docker)
-	$(RUN) tests.release
-
-test-dist: dist ## Installs those files on a kind cluster, and tests the main job with them
-	$(PYTEST) --timeout 900 $(PYTEST_ARGS) tests/release
-
-# What is quick comes first, and the first failure ends it.
-test: lint types imports unit-fast essential ## What a contributor runs: lint, types, most unit tests, and on a real API server the main job and the chief attacks
-
-essential: control-plane ## Of `make test`, the part on a cluster: tests/essential.txt
-	NIGHTLY= $(CLUSTERS) $(ESSENTIAL)
-
-test-more: unit-slow control-plane ## What `make test-all` adds: the slow unit tests, the tests that share a cluster, and the upgrade
-	$(CLUSTERS) --part=main $(ON_A_CLUSTER) $(addprefix --ignore=,$(ESSENTIAL))
-
-test-all: test test-more ## What CI runs without Docker
-
-test-kind: ## Builds the image, installs the chart on a kind cluster, and tests the main job there (needs Docker)
-	@$(MAKE) --no-print-directory e2e CLUSTER=kind TESTS=tests/e2e PYTEST_ARGS="-m '$(ON_KIND)' $(PYTEST_ARGS)"
-
-# Not isolated itself: it only calls make.
-test-release: venv ## What a release waits for, with one table; a second run resumes. SUITES='chaos kind' for any suites (needs Docker)
-	@$(PY) -m tests.runner.release $(SUITES)
-
-up: venv ## A cluster with Countersign, for you to play with
-	@$(RUN) tests.controlplane up
-
-down: venv ## Ends it, and removes its state
-	@$(RUN) tests.controlplane down
-
-logs: venv ## Brings .cluster/logs up to date and lists them
-	@$(RUN) tests.controlplane logs
-
-demo: venv ## See it work: an agent is refused, a second human signs; PLAIN=1: without the plugin
-	@$(RUN) tests.demo
-
-samples: control-plane ## Runs the manual's commands, and writes their real output into its pages
-	REFRESH_SAMPLES=1 CLUSTER=local $(PYTEST) tests/e2e/test_tutorial.py tests/e2e/test_commands.py
-
-recording: venv ## The demo as docs/demo.cast (asciinema plays it) and docs/demo.svg
-	@$(RUN) tests.demo record
-
-screenshots: venv ## The pictures of the web UI in docs/images
-	@$(RUN) tests.browser.screenshots
-
-bench: venv ## What a decision costs, what an agent waits for a refusal, what others pay; BENCH='memory history' for some
-	@COUNTERSIGN_STATE=.cluster-bench $(RUN) tests.bench $(BENCH)
