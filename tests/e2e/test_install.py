@@ -149,6 +149,29 @@ class TestSelfTest:
 # --- before Countersign is installed ---
 
 
+@pytest.mark.nightly(reason="starts a control plane that has never had the CRDs")
+def test_documented_preview_works_on_a_new_cluster_and_the_installation_follows(tmp_path):
+    with _life.bare_cluster(tmp_path / "cluster") as cluster:
+
+        def preview(*command):
+            image = "--set=image.repository=registry.example.com/countersign:1"
+            return helm(cluster, *command, RELEASE, chart.CHART, image, "--dry-run=server")
+
+        commands = (["install", "--create-namespace"], ["template"], ["template", "--is-upgrade"])
+        for command in commands:
+            assert "ensure CRDs are installed first" in preview(*command).stderr
+
+        _life.run_documented_commands(
+            cluster, "admin", "docs/installation/install.md", section="Preview the installation"
+        )
+        for command in commands:
+            shown = preview(*command)
+            assert shown.returncode == 0, shown.stderr
+            assert "kind: ProtectedEnvironment" in shown.stdout
+        assert cluster.api.list(path("protectedenvironments")) == []
+        _life.install(cluster)
+
+
 def check_namespace_of_agents_is_rejected(own):
     own.api.create(path("namespaces"), {"metadata": {"name": "sandbox"}})
     subjects = [{"kind": "ServiceAccount", "namespace": "sandbox", "name": "*"}]
