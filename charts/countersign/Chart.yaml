@@ -4,10 +4,10 @@ description: No AI agent deletes an environment until a second human has signed 
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# ValidatingAdmissionPolicy, selectable fields and CEL ratcheting are all GA from Kubernetes 1.33 on. What is older is refused by
-# templates/checks.yaml, and not by kubeVersion here, whose refusal names no remedy.
+# ValidatingAdmissionPolicy, selectable fields and CEL ratcheting are all GA from Kubernetes 1.33 on. templates/checks.yaml rejects
+# older versions, because the error of kubeVersion would name no remedy.
 keywords: [admission, webhook, approval, ai-agents, security]
-# A release puts its owner where ORGANISATION stands (.github/name-owner).
+# .github/name-owner replaces the placeholder for the repository's owner.
 home: https://github.com/ORGANISATION/countersign
 sources: [https://github.com/ORGANISATION/countersign]
 icon: https://raw.githubusercontent.com/ORGANISATION/countersign/HEAD/charts/countersign/icon.svg

@@ -21,7 +21,7 @@ metadata:
     app.kubernetes.io/part-of: countersign
     pod-security.kubernetes.io/enforce: restricted
 ---
-# What agents delete and change is kept here (docs/operations/undo.md). It outlives the release, as kept volumes do.
+# The history records here what agents delete and change (docs/operations/undo.md). It outlives the release, as retained volumes do.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -86,9 +86,9 @@ spec:
   - ports:
     - {port: 8443, protocol: TCP}
 ---
-# Some clusters (GKE) take pods of Kubernetes' own two priority classes only in namespaces that have a quota for them
-# (https://kubernetes.io/docs/concepts/policy/resource-quotas/#limit-priority-class-consumption-by-default). Elsewhere it bounds what runs here
-# with such a priority: both processes at their most, twice.
+# Some clusters, such as GKE, admit pods of Kubernetes' two built-in priority classes only in namespaces that have a quota for them
+# (https://kubernetes.io/docs/concepts/policy/resource-quotas/#limit-priority-class-consumption-by-default). The quota allows twice
+# the maximum replicas of both processes.
 apiVersion: v1
 kind: ResourceQuota
 metadata:
@@ -162,7 +162,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     helm.sh/chart: countersign-0.1.0
     app.kubernetes.io/component: webhook
-# Its pods ask for the token by name; nothing else that runs under this account gets one by accident.
+# Countersign's pods mount the token explicitly, so that no other pod with this ServiceAccount gets one by accident.
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -178,10 +178,10 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     helm.sh/chart: countersign-0.1.0
     app.kubernetes.io/component: operator
-# Its pods ask for the token by name; nothing else that runs under this account gets one by accident.
+# Countersign's pods mount the token explicitly, so that no other pod with this ServiceAccount gets one by accident.
 automountServiceAccountToken: false
 ---
-# It owns the webhook configuration of the same name. So that goes on a rollback to a chart without a history, too.
+# This role owns the webhook configuration of the same name, so a rollback to a chart without a history deletes both.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -198,7 +198,7 @@ rules:
   resources: [validatingwebhookconfigurations]
   resourceNames: [countersign-history]
   verbs: [patch]
-# To put this role under countersign-operator, with which all guards go. OpenShift asks for `delete` to set an owner.
+# To make countersign-operator this role's owner, as it is of all admission policies. OpenShift requires `delete` to set an owner.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
   resourceNames: [countersign-history]
@@ -209,10 +209,10 @@ rules:
 - {apiGroups: [tekton.dev], resources: [pipelineruns, taskruns], verbs: [list]}
 - {apiGroups: [velero.io], resources: [backups, restores], verbs: [list]}
 ---
-# For agents: broad, so that Countersign and not RBAC is what holds back the few things that need a signature, but without any right that
-# opens a direct bypass (docs/security/check-for-bypasses.md). Kinds of other API groups are added by a ClusterRole of yours
+# For agents. The role is broad, so that Countersign, and not RBAC, denies the few changes that require approval. But it has no permission
+# that directly bypasses Countersign (docs/security/check-for-bypasses.md). To add kinds of other API groups, create a ClusterRole
 # with the label below.
-# These roles outlive the release: agents go on working while Countersign is away.
+# These roles outlive the release, so that agents can still work after an uninstallation.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -250,7 +250,7 @@ metadata:
     kube-countersign.dev/aggregate-to-agent: "true"
 rules:
 - apiGroups: [""]
-  # Not secrets (other people's credentials: below), not serviceaccounts/token (another identity), not */proxy (another way in), not namespaces/finalize (a deletion's last step).
+  # Omitted: secrets (other people's credentials, see below), serviceaccounts/token (another identity), */proxy (bypasses admission), and namespaces/finalize (a deletion's last step).
   resources:
   - configmaps
   - endpoints
@@ -295,7 +295,7 @@ rules:
   resources: [cronjobs, jobs]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 - apiGroups: [certificates.k8s.io]
-  # A request for a certificate is ordinary; approving and signing one (its subresources, the verbs approve and sign) is not.
+  # An agent may request a certificate, but may not approve or sign one.
   resources: [certificatesigningrequests]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 - apiGroups: [coordination.k8s.io]
@@ -320,7 +320,7 @@ rules:
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 - apiGroups: [rbac.authorization.k8s.io]
-  # Without bind and escalate the API server lets it grant only what it holds itself.
+  # Without bind and escalate, the API server lets an agent grant only the permissions that it has.
   resources: [clusterrolebindings, clusterroles, rolebindings, roles]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 - apiGroups: [resource.k8s.io]
@@ -335,12 +335,12 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
-# Reads only: who writes these decides whose requests the API server answers.
+# Read-only, because whoever writes these decides whose requests the API server answers.
 - apiGroups: [flowcontrol.apiserver.k8s.io]
   resources: [flowschemas, prioritylevelconfigurations]
   verbs: [get, list, watch]
-# Reads only: no admission webhook ever sees a write to an admission policy, and an APIService could put a server of the agent's own in
-# the place of an API that Countersign decides by.
+# Read-only, because no admission webhook sees a write to an admission policy, and an APIService could replace an API that
+# Countersign reads with the agent's own server.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - mutatingadmissionpolicies
@@ -354,8 +354,8 @@ rules:
   resources: [apiservices]
   verbs: [get, list, watch]
 ---
-# Change requests: an agent sees where its own stand, and says why in the annotation kube-countersign.dev/reason, the one thing that
-# Countersign lets a requester write. An agent that has the role above in some namespaces only is bound to this one besides.
+# An agent reads the status of its change requests, and gives its reason in the annotation kube-countersign.dev/reason. An admission
+# policy limits what it may patch. An agent that has the role above in only some namespaces is bound to this one too.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -373,8 +373,8 @@ rules:
   resources: [changerequests]
   verbs: [get, list, watch, patch]
 ---
-# Not gathered into the role above: bind it, by a RoleBinding, in the namespaces where an agent installs with Helm, which keeps its releases in
-# Secrets. Bound in the whole cluster, it reads everybody's.
+# This role is not aggregated into the one above. Grant it with a RoleBinding in the namespaces where an agent uses Helm, which stores
+# its releases in Secrets. With a ClusterRoleBinding, the agent could read every Secret.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -395,8 +395,8 @@ rules:
   resources: [secrets]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 ---
-# This ClusterRole owns the operator's guards (webhook configuration and policies carry an ownerReference to it, set by the operator):
-# `helm uninstall` deletes it, and the garbage collector then removes them, with everything of ours dead.
+# The operator makes this ClusterRole the owner of its webhook configuration and admission policies. `helm uninstall` deletes the role,
+# and the garbage collector then deletes them, even if no Countersign process is running.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -409,7 +409,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     helm.sh/chart: countersign-0.1.0
 rules:
-# --- Our own kinds: it reports on all, cleans up what has ended, and closes registration.
+# --- Countersign's custom resources: it writes their status, deletes ended change requests, and closes registration.
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, reviewers, protectedenvironments, changerequests]
   verbs: [get, list, watch]
@@ -436,7 +436,7 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [create]
-# --- The jail for agents' writes to admission policies (value policyJail).
+# --- The FlowSchema that throttles agents' writes to admission policies (the value policyJail).
 - apiGroups: [flowcontrol.apiserver.k8s.io]
   resources: [flowschemas, prioritylevelconfigurations]
   verbs: [get, list, watch, create]
@@ -444,7 +444,7 @@ rules:
   resources: [flowschemas, prioritylevelconfigurations]
   resourceNames: [countersign-jail]
   verbs: [patch, delete]
-# --- The guards. RBAC cannot narrow the creation of one to its name; changed and deleted are these alone, nobody else's.
+# --- Admission policies and webhook configurations. RBAC cannot limit `create` by name, but the operator can change and delete only its own.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingwebhookconfigurations
@@ -479,12 +479,12 @@ rules:
   - countersign-records
   - countersign-suspended
   verbs: [patch, delete]
-# Some of these names are those of earlier versions, whose guards it removes.
+# Earlier versions created some of these, and the operator deletes them.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicybindings]
   resourceNames: [countersign-agents-borrowing-1, countersign-agents-data-1, countersign-agents-escalation-1, countersign-makers-1]
   verbs: [patch, delete]
-# The hardened profile's; in the standard one they are taken away.
+# The hardened profile's policies. The operator deletes them in the standard profile.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
   resourceNames:
@@ -522,7 +522,7 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
-# They take the webhook configuration's place while something refuses its return.
+# The fallback policies, which replace the webhook configuration while the operator cannot restore it.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
   resourceNames:
@@ -551,7 +551,7 @@ rules:
   resources: [mutatingwebhookconfigurations]
   resourceNames: [countersign-label]
   verbs: [patch, delete]
-# The policies for all marks, and their bindings.
+# The policies for all of Countersign's labels and annotations, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingadmissionpolicies
@@ -570,7 +570,7 @@ rules:
   resources: [clusterroles]
   resourceNames: [countersign-operator]
   verbs: [get]
-# --- Our CRDs, kept at the version of the image. Helm installs them once and never again.
+# --- Countersign's CRDs. The operator updates them to the image's version, because Helm never upgrades a CRD.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [get, create]
@@ -584,12 +584,12 @@ rules:
   - approvals.kube-countersign.dev
   - decisionlogsegments.kube-countersign.dev
   verbs: [update]
-# --- Targets, to see that they are gone (CRDs and our own kinds stand above; the kinds that environments list are in
-# countersign-webhook-listed).
+# --- Targets, to see that they are gone. CRDs and Countersign's custom resources are above, and the kinds that environments list are in
+# countersign-webhook-listed.
 - apiGroups: [""]
   resources: [persistentvolumeclaims, persistentvolumes]
   verbs: [get]
-# --- Volumes, to keep what people sign away. The policy countersign-kept narrows this to the reclaim policy, the claim's UID and our mark.
+# --- PersistentVolumes, to retain them for undo. The policy countersign-kept limits the patch to the reclaim policy, the PVC's UID, and Countersign's label and annotation.
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list, watch, patch]
@@ -598,14 +598,14 @@ rules:
 - {apiGroups: [apps], resources: [daemonsets, deployments, statefulsets], verbs: [watch]}
 - {apiGroups: [batch], resources: [cronjobs], verbs: [watch]}
 - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [watch]}
-# --- Everybody's rights, read to say what agents could do with theirs; and what other authorizers than RBAC say of an agent.
+# --- Roles and bindings, to report what agents can do with their permissions. SubjectAccessReviews also cover authorizers other than RBAC.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, clusterrolebindings, roles, rolebindings]
   verbs: [list, watch]
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-# --- What would go with a namespace, counted for people; some of it may own claims. Never Secrets: to count them is to read them.
+# --- A namespace's contents, which are counted for reviewers, and may own PVCs. Secrets are omitted, because listing them would reveal their data.
 - apiGroups: [""]
   resources: [configmaps, persistentvolumeclaims, pods, services]
   verbs: [get, list]
@@ -619,7 +619,7 @@ rules:
   resources: [ingresses]
   verbs: [list]
 ---
-# For reviewers: bind it to the group of people who may sign. Who may sign what is decided by Reviewers and environments, not by RBAC.
+# For reviewers: bind it to the group of people who may approve. Reviewers and environments, and not RBAC, decide who may approve what.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -639,8 +639,8 @@ rules:
   resources: [approvals]
   verbs: [create]
 ---
-# For everybody who wants to look: auditors, dashboards, people whose requests wait. Whoever holds view, edit or admin in the whole cluster
-# holds it as well; nothing that writes is gathered into these, since edit and admin are given to agents, too.
+# Read-only, for auditors, dashboards and people whose requests are pending. It is aggregated into view, edit and admin. No role that
+# writes is aggregated into those, because agents are given edit and admin too.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -659,7 +659,7 @@ rules:
   verbs: [get, list, watch]
 - {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, watch]}
 ---
-# For those who run agents: they say who is one, and whose. Taking an identity away again is held back as docs/reference/decision-rules.md says.
+# For people who register agents and name their sponsors. docs/reference/decision-rules.md says when removing an AgentIdentity requires approval.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -683,9 +683,9 @@ rules:
   resources: [changerequests]
   verbs: [patch]
 ---
-# For people on call who may do without signatures for an hour, announced and told to everybody (docs/operations/break-glass.md). They then register
-# new reviewers with `kubectl countersign add`, which binds these to countersign-reviewer: nobody binds a role with more rights than their own.
-# Nobody is bound to it; cluster-admin can do it anyway.
+# For people on call who may start a break-glass hour, which is announced in advance (docs/operations/break-glass.md). They then register
+# new reviewers with `kubectl countersign add`, which binds these to countersign-reviewer. RBAC lets nobody grant permissions that they lack.
+# The chart binds nobody to this role. A cluster administrator does not need it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -797,7 +797,7 @@ rules:
   resources: [clusterrolebindings]
   resourceNames: [countersign-history, countersign-operator]
   verbs: [get]
-# To see which steps would give an agent more rights.
+# To see which steps would give an agent more permissions.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterrolebindings, clusterroles, rolebindings, roles]
   verbs: [list]
@@ -863,7 +863,7 @@ rules:
   resources: [storageclasses]
   verbs: [get, list, create, update]
 ---
-# The webhook reads what it decides by, creates ChangeRequests, and stores its log. It deletes nothing.
+# The webhook reads the objects that its decisions depend on, creates ChangeRequests, and stores its log. It deletes nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -891,7 +891,7 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
-# What would be lost for good, counted at each decision; and the target itself, which may be any of these.
+# The target of a request, and what would be permanently lost with it, which is counted at each decision.
 - apiGroups: [""]
   resources: [persistentvolumeclaims, services]
   verbs: [get, list]
@@ -901,7 +901,7 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [get]
-# What runs, and what makes it reachable.
+# Workloads, and the objects that route traffic to them.
 - apiGroups: [apps]
   resources: [daemonsets, deployments, statefulsets]
   verbs: [get, list]
@@ -921,17 +921,17 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
-# Whose Ingress has caused the Service by which cert-manager answers a challenge.
+# To find the Ingress for which cert-manager has created the Service of an ACME challenge.
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
 # Which of Flux's sources read the source that an agent changes.
 - {apiGroups: [source.toolkit.fluxcd.io], resources: [externalartifacts, gitrepositories, helmcharts], verbs: [list]}
 - {apiGroups: [source.extensions.fluxcd.io], resources: [artifactgenerators], verbs: [list]}
-# Whether an agent may enter a pod; and what runs on a node that it cordons after a refusal.
+# To decide whether an agent may exec into a pod, and to see what runs on a node that it cordons after a denial.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list]
-# Which accounts are stronger than an agent, and which roles would make one so.
+# To find privileged ServiceAccounts, and the roles that would make one privileged.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, roles]
   verbs: [get, list, watch]
@@ -941,14 +941,14 @@ rules:
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-# By whom the API servers verify its certificate.
+# To read the CA bundle with which the API servers verify the webhook's certificate.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [countersign]
   verbs: [get]
 ---
-# Kinds that environments list under `resources`: a team adds a ClusterRole with `get` on them and the label below. The rules of this one
-# are filled in by the API server's aggregation controller, so there are none here for an upgrade to fight over.
+# For the kinds that environments list under `resources`, add a ClusterRole with `get` on them and the label below. Kubernetes aggregates
+# those into this role. It has no rules here, so that an upgrade does not conflict with the aggregated ones.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1079,7 +1079,7 @@ subjects:
 - {kind: ServiceAccount, name: countersign-webhook, namespace: countersign}
 - {kind: ServiceAccount, name: countersign-operator, namespace: countersign}
 ---
-# The webhook adds to the history, and reads no Secret of it. It looks for an entry that people ask to discard.
+# The webhook adds entries to the history, and reads none of its Secrets. It reads an entry when people ask to discard it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1122,7 +1122,7 @@ rules:
   resources: [secrets]
   verbs: [create, delete]
 ---
-# The webhook looks for the record of a deletion that people ask to discard.
+# The webhook reads the record of a deletion when people ask to discard it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1140,8 +1140,8 @@ rules:
   resources: [configmaps]
   verbs: [get]
 ---
-# Its Lease, the webhook's certificate, the authority that signs it, and the addresses that know of notifications. Nobody else reads
-# the last two. `create` cannot be narrowed to a name.
+# The operator's Lease, the webhook's certificate, its certificate authority, and the addresses that have been notified. No other process
+# reads the last two. RBAC cannot limit `create` by name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1169,7 +1169,7 @@ rules:
   resources: [secrets]
   resourceNames: [countersign-webhook-tls, countersign-webhook-ca, countersign-notified]
   verbs: [get, update]
-# The records of kept deletions, which have the names of their change requests.
+# The retention records, which are named after their change requests.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch, delete]
@@ -1348,7 +1348,7 @@ spec:
       app.kubernetes.io/component: operator
   strategy:
     type: RollingUpdate
-    # A new replica is ready before an old one goes: guarded requests are refused whenever no webhook answers.
+    # A new replica is ready before an old one stops, because protected requests are denied whenever no webhook answers.
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   template:
     metadata:
@@ -1368,10 +1368,10 @@ spec:
       serviceAccountName: countersign-operator
       automountServiceAccountToken: true
       enableServiceLinks: false
-      # More than a drain takes, which the process does by itself at SIGTERM: a preStop hook has nothing to add.
+      # Longer than the process needs to drain its connections after SIGTERM, so no preStop hook is needed.
       terminationGracePeriodSeconds: 30
       priorityClassName: system-cluster-critical
-      # The image says as which user; OpenShift chooses another one, and refuses pods that insist on theirs.
+      # The image sets the user. OpenShift assigns another one, and denies pods that specify their own.
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
@@ -1433,15 +1433,15 @@ spec:
           value: "16"
         - name: COUNTERSIGN_LOG_LEVEL
           value: "info"
-        # By its family the process knows at which addresses to listen.
+        # The family of this address tells the process whether to listen on IPv4 or IPv6.
         - name: COUNTERSIGN_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - name: COUNTERSIGN_LISTEN
           value: "*:8080"
         ports:
         - {name: http, containerPort: 8080, protocol: TCP}
-        # Two minutes to come up, on however slow a node. Then: the first certificate has to be made and the caches filled before a replica is
-        # ready; being alive needs neither, nor the API server, whose absence a restart would not mend.
+        # The process has two minutes to start. A replica is ready once it has a certificate and has filled its caches. Liveness needs
+        # neither, nor the API server, because a restart would not help during its outage.
         startupProbe:
           httpGet: {path: /livez, port: http, scheme: HTTP}
           periodSeconds: 1
@@ -1457,7 +1457,7 @@ spec:
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
-          # A process that hangs does not drain either: it is killed after this, not after the pod's grace period.
+          # A process that hangs cannot drain its connections, so it is killed after this time, and not after the pod's grace period.
           terminationGracePeriodSeconds: 5
         resources:
           limits:
@@ -1471,11 +1471,11 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-      # Whom to tell of change requests; nobody until you create the Secret (docs/administration/notify-reviewers.md).
+      # The addresses for notifications. None are sent until you create the Secret (docs/administration/notify-reviewers.md).
       volumes:
       - name: notifications
         secret: {secretName: countersign-notifications, optional: true}
-      # As evenly as can be over zones and nodes; never a reason not to run. Each rollout's pods by themselves, or the old ones would count.
+      # Spreads pods over zones and nodes, but never blocks scheduling. Each rollout is counted separately, so that old pods do not skew it.
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
@@ -1528,7 +1528,7 @@ spec:
       app.kubernetes.io/component: webhook
   strategy:
     type: RollingUpdate
-    # A new replica is ready before an old one goes: guarded requests are refused whenever no webhook answers.
+    # A new replica is ready before an old one stops, because protected requests are denied whenever no webhook answers.
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   template:
     metadata:
@@ -1549,10 +1549,10 @@ spec:
       serviceAccountName: countersign-webhook
       automountServiceAccountToken: true
       enableServiceLinks: false
-      # More than a drain takes, which the process does by itself at SIGTERM: a preStop hook has nothing to add.
+      # Longer than the process needs to drain its connections after SIGTERM, so no preStop hook is needed.
       terminationGracePeriodSeconds: 30
       priorityClassName: system-cluster-critical
-      # The image says as which user; OpenShift chooses another one, and refuses pods that insist on theirs.
+      # The image sets the user. OpenShift assigns another one, and denies pods that specify their own.
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
@@ -1614,15 +1614,15 @@ spec:
           value: "16"
         - name: COUNTERSIGN_LOG_LEVEL
           value: "info"
-        # By its family the process knows at which addresses to listen.
+        # The family of this address tells the process whether to listen on IPv4 or IPv6.
         - name: COUNTERSIGN_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - name: COUNTERSIGN_LISTEN
           value: "*:8443"
         ports:
         - {name: https, containerPort: 8443, protocol: TCP}
-        # Two minutes to come up, on however slow a node. Then: the first certificate has to be made and the caches filled before a replica is
-        # ready; being alive needs neither, nor the API server, whose absence a restart would not mend.
+        # The process has two minutes to start. A replica is ready once it has a certificate and has filled its caches. Liveness needs
+        # neither, nor the API server, because a restart would not help during its outage.
         startupProbe:
           httpGet: {path: /livez, port: https, scheme: HTTPS}
           periodSeconds: 1
@@ -1638,7 +1638,7 @@ spec:
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
-          # A process that hangs does not drain either: it is killed after this, not after the pod's grace period.
+          # A process that hangs cannot drain its connections, so it is killed after this time, and not after the pod's grace period.
           terminationGracePeriodSeconds: 5
         resources:
           limits:
@@ -1650,7 +1650,7 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-      # As evenly as can be over zones and nodes; never a reason not to run. Each rollout's pods by themselves, or the old ones would count.
+      # Spreads pods over zones and nodes, but never blocks scheduling. Each rollout is counted separately, so that old pods do not skew it.
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone

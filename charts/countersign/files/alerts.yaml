@@ -1,4 +1,4 @@
-# The groups of the PrometheusRule (prometheusRule.enabled), as Prometheus reads them. docs/operations.md says what to do at each, under its name.
+# The groups of the PrometheusRule (prometheusRule.enabled), in Prometheus' format. docs/operations.md has a runbook for each alert.
 groups:
 - name: countersign
   rules:

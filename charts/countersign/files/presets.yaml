@@ -1,5 +1,5 @@
-# Accounts of well-known deployers and controllers, as their own manifests and charts install them. Who installed one of them elsewhere, or
-# under another name, writes it under `default.except`.
+# The ServiceAccounts of well-known deployers and controllers, as their own manifests and charts install them. If you installed one in
+# another namespace or under another name, list it in `default.except`.
 argo-cd:  # prunes what is gone from Git
 - {kind: ServiceAccount, namespace: argocd, name: argocd-application-controller}
 flux:  # prunes what is gone from Git; uninstalls releases
@@ -9,7 +9,7 @@ cluster-api:  # deletes the parts of a cluster that is deleted
 - {kind: ServiceAccount, namespace: capi-system, name: capi-manager}
 - {kind: ServiceAccount, namespace: capi-kubeadm-bootstrap-system, name: capi-kubeadm-bootstrap-manager}
 - {kind: ServiceAccount, namespace: capi-kubeadm-control-plane-system, name: capi-kubeadm-control-plane-manager}
-# The rest delete volumes once their claims are gone: where they are held, volumes stay behind.
+# The rest delete a volume after its PVC is deleted. If they needed approval for that, released volumes would remain.
 csi-aws-ebs:
 - {kind: ServiceAccount, namespace: kube-system, name: ebs-csi-controller-sa}
 csi-aws-efs:

@@ -1,6 +1,6 @@
-{{- /* Lists of sentences, as YAML; empty where nothing is wrong. */}}
+{{- /* Each template returns a YAML list of error messages, which is empty if nothing is wrong. */}}
 
-{{- /* Values that cannot go together. */}}
+{{- /* Values that conflict with each other. */}}
 {{- define "countersign.faults.values" -}}
 {{- $faults := list -}}
 {{- $environment := .Values.default -}}
@@ -92,7 +92,7 @@
 {{- toYaml $faults -}}
 {{- end -}}
 
-{{- /* What this cluster has that Countersign cannot be installed beside. */}}
+{{- /* Objects in this cluster that conflict with the installation. */}}
 {{- define "countersign.faults.cluster" -}}
 {{- $faults := list -}}
 {{- $asked := lookup "v1" "Namespace" "" "kube-system" -}}

@@ -1,4 +1,4 @@
-{{- /* Where people read the manual: at the chart's home, or in their checkout if nobody has published this tree (as api/names.py). */}}
+{{- /* The manual's address: the chart's home, or a path in the checkout if the chart is not published (as in api/names.py). */}}
 {{- define "countersign.manual" -}}
 {{- if and .Chart.Home (not (contains "/ORGAN" .Chart.Home)) -}}{{ .Chart.Home }}/blob/HEAD/{{- end -}}docs/
 {{- end -}}
@@ -15,20 +15,20 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
-{{- /* Annotations of what outlives the release, whichever tool takes that away: Helm, Argo CD, Flux. */}}
+{{- /* Annotations that stop Helm, Argo CD and Flux from deleting an object with the release. */}}
 {{- define "countersign.kept" -}}
 helm.sh/resource-policy: keep
 argocd.argoproj.io/sync-options: Prune=false,Delete=false
 kustomize.toolkit.fluxcd.io/prune: disabled
 {{- end }}
 
-{{- /* What tells the pods of one process from all others; immutable in a Deployment, so nothing that a release changes. */}}
+{{- /* The labels that select the pods of one process. A Deployment's selector is immutable, so they must not change between releases. */}}
 {{- define "countersign.selector" -}}
 app.kubernetes.io/name: countersign
 app.kubernetes.io/component: {{ . }}
 {{- end }}
 
-{{- /* Whether image.repository names a tag or a digest, too: a released chart does, and what deploy/build-image prints. */}}
+{{- /* Whether image.repository includes a tag or a digest, as it does in a released chart and in the output of deploy/build-image. */}}
 {{- define "countersign.wholeImage" -}}
 {{- if regexMatch "[:@]" (base .Values.image.repository) -}}yes{{- end -}}
 {{- end }}
@@ -44,7 +44,7 @@ app.kubernetes.io/component: {{ . }}
 {{- end -}}
 {{- end }}
 
-{{- /* What people will read: without a value, what the processes make of the UID of kube-system (api/names.py), where Helm can ask for it. */}}
+{{- /* The cluster's name for people. Without the value, it is derived from the UID of kube-system (as in api/names.py), if Helm can read that. */}}
 {{- define "countersign.clusterName" -}}
 {{- $uid := dig "metadata" "uid" "" (lookup "v1" "Namespace" "" "kube-system") -}}
 {{- .Values.clusterName | default (printf "cluster-%s" ($uid | default "xxxxxxxx" | trunc 8)) -}}
@@ -73,10 +73,10 @@ spec:
   strategy:
     type: RollingUpdate
     {{- if $own.hostNetwork }}
-    # Where as many nodes as replicas hold the port, a new replica has no room until an old one is gone.
+    # If every node's port is in use, a new replica cannot be scheduled until an old one has stopped.
     rollingUpdate: {maxUnavailable: 1, maxSurge: 0}
     {{- else }}
-    # A new replica is ready before an old one goes: guarded requests are refused whenever no webhook answers.
+    # A new replica is ready before an old one stops, because protected requests are denied whenever no webhook answers.
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
     {{- end }}
   template:
@@ -84,7 +84,7 @@ spec:
       labels:
         {{- merge (deepCopy ($own.podLabels | default dict)) (include "countersign.labels" $root | fromYaml) | toYaml | nindent 8 }}
         app.kubernetes.io/component: {{ .process }}
-      {{- /* The operator has the API server use a path only once each webhook pod names it. */}}
+      {{- /* The operator puts a path into the webhook configuration only once every webhook pod lists it here. */}}
       {{- $answers := eq .process "webhook" | ternary (dict "kube-countersign.dev/answers" "/rules") dict }}
       {{- with merge $answers ($own.podAnnotations | default dict) }}
       annotations:
@@ -94,7 +94,7 @@ spec:
       serviceAccountName: countersign-{{ .process }}
       automountServiceAccountToken: true
       enableServiceLinks: false
-      # More than a drain takes, which the process does by itself at SIGTERM: a preStop hook has nothing to add.
+      # Longer than the process needs to drain its connections after SIGTERM, so no preStop hook is needed.
       terminationGracePeriodSeconds: 30
       {{- if $own.hostNetwork }}
       hostNetwork: true
@@ -107,7 +107,7 @@ spec:
       {{- with $own.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      # The image says as which user; OpenShift chooses another one, and refuses pods that insist on theirs.
+      # The image sets the user. OpenShift assigns another one, and denies pods that specify their own.
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
@@ -184,15 +184,15 @@ spec:
           value: {{ ($root.Values.decisionLog).sizeMiB | default 16 | int | quote }}
         - name: COUNTERSIGN_LOG_LEVEL
           value: {{ $root.Values.logLevel | quote }}
-        # By its family the process knows at which addresses to listen.
+        # The family of this address tells the process whether to listen on IPv4 or IPv6.
         - name: COUNTERSIGN_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - name: COUNTERSIGN_LISTEN
           value: "*:{{ .port }}"
         ports:
         - {name: {{ .portName }}, containerPort: {{ .port }}, protocol: TCP}
-        # Two minutes to come up, on however slow a node. Then: the first certificate has to be made and the caches filled before a replica is
-        # ready; being alive needs neither, nor the API server, whose absence a restart would not mend.
+        # The process has two minutes to start. A replica is ready once it has a certificate and has filled its caches. Liveness needs
+        # neither, nor the API server, because a restart would not help during its outage.
         startupProbe:
           httpGet: {path: /livez, port: {{ .portName }}, scheme: {{ upper .portName }}}
           periodSeconds: 1
@@ -208,7 +208,7 @@ spec:
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
-          # A process that hangs does not drain either: it is killed after this, not after the pod's grace period.
+          # A process that hangs cannot drain its connections, so it is killed after this time, and not after the pod's grace period.
           terminationGracePeriodSeconds: 5
         resources:
           {{- toYaml $own.resources | nindent 10 }}
@@ -221,7 +221,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
       {{- if eq .process "operator" }}
-      # Whom to tell of change requests; nobody until you create the Secret (docs/administration/notify-reviewers.md).
+      # The addresses for notifications. None are sent until you create the Secret (docs/administration/notify-reviewers.md).
       volumes:
       - name: notifications
         secret: {secretName: countersign-notifications, optional: true}
@@ -235,7 +235,7 @@ spec:
       - {{ hasKey . "labelSelector" | ternary . (merge (deepCopy .) $pods) | toJson }}
       {{- end }}
       {{- else }}
-      # As evenly as can be over zones and nodes; never a reason not to run. Each rollout's pods by themselves, or the old ones would count.
+      # Spreads pods over zones and nodes, but never blocks scheduling. Each rollout is counted separately, so that old pods do not skew it.
       topologySpreadConstraints:
       {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
       - maxSkew: 1
@@ -257,12 +257,12 @@ spec:
         {{- merge (deepCopy ($own.affinity | default dict)) (include "countersign.apart" . | fromYaml) | toYaml | nindent 8 }}
 {{- end }}
 
-{{- /* Of a process: there is no image for Windows. */}}
+{{- /* The node selector of a process. There is no image for Windows. */}}
 {{- define "countersign.nodeSelector" -}}
 {{- merge (dict "kubernetes.io/os" "linux") (.nodeSelector | default dict) | toYaml }}
 {{- end }}
 
-{{- /* {root, process}: the affinity that keeps its replicas on nodes of their own; on the host's network they have to be, for the port. */}}
+{{- /* {root, process}: the affinity that puts its replicas on different nodes. On the host's network that is required, because they share a port. */}}
 {{- define "countersign.apart" -}}
 {{- $selector := dict "matchLabels" (include "countersign.selector" .process | fromYaml) -}}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector -}}
@@ -279,7 +279,7 @@ podAntiAffinity:
 {{- dig "autoscaling" "enabled" false . | ternary (dig "autoscaling" "minReplicas" 0 .) .replicas }}
 {{- end }}
 
-{{- /* Whether a process has a budget. One replica has none: it would stop every drain of its node. */}}
+{{- /* Whether a process has a PodDisruptionBudget. A single replica has none, because that would block every drain of its node. */}}
 {{- define "countersign.hasBudget" -}}
 {{- if and (dig "podDisruptionBudget" "enabled" true .) (gt (include "countersign.replicas" . | int) 1) -}}yes{{- end -}}
 {{- end }}

@@ -8,6 +8,6 @@ metadata:
   labels:
     {{- include "countersign.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ . }}
-# Its pods ask for the token by name; nothing else that runs under this account gets one by accident.
+# Countersign's pods mount the token explicitly, so that no other pod with this ServiceAccount gets one by accident.
 automountServiceAccountToken: false
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if .Values.authorizer.enabled }}
-# Two files for the API server's host (docs/security/authorizer.md). The chart makes them empty, since a template knows neither the agents nor the
-# certificate's authority: the operator fills them in and keeps them as the AgentIdentities are.
+# Two files for the API server's host (docs/security/authorizer.md). The chart creates them empty, because a template knows neither the agents
+# nor the certificate authority. The operator fills them in, and updates them when AgentIdentities change.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -17,7 +17,7 @@ spec:
     resource:
       name: cpu
       target: {type: Utilization, averageUtilization: {{ .targetCPUUtilizationPercentage }}}
-  # A replica that goes drains for ten seconds; one at a time, and not for every pause in the load.
+  # A replica drains for ten seconds when it stops. So scale down one at a time, and not after every short drop in the load.
   behavior:
     scaleDown:
       stabilizationWindowSeconds: 300

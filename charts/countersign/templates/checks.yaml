@@ -1,5 +1,5 @@
-{{- /* Makes nothing. What cannot go together is refused here, all of it at once, before anything is changed; what a value by itself may be is
-       said by values.schema.json. A sentence names the remedy. What can be asked of the cluster is not there for `helm template`. */}}
+{{- /* Creates no object. It reports all conflicts at once, each with its remedy, before anything is changed. values.schema.json validates
+       each single value. `helm template` skips the checks that read the cluster. */}}
 {{- $faults := concat (include "countersign.faults.values" . | fromYamlArray) (include "countersign.faults.cluster" . | fromYamlArray) }}
 {{- with $faults }}
 {{- fail (printf "\n\nCountersign is not installed or changed:\n- %s\n" (join "\n- " .)) }}

@@ -5,9 +5,9 @@
 {{- end }}
 {{- end }}
 {{- if and $classes (not .Values.outOfCluster.url) }}
-# Some clusters (GKE) take pods of Kubernetes' own two priority classes only in namespaces that have a quota for them
-# (https://kubernetes.io/docs/concepts/policy/resource-quotas/#limit-priority-class-consumption-by-default). Elsewhere it bounds what runs here
-# with such a priority: both processes at their most, twice.
+# Some clusters, such as GKE, admit pods of Kubernetes' two built-in priority classes only in namespaces that have a quota for them
+# (https://kubernetes.io/docs/concepts/policy/resource-quotas/#limit-priority-class-consumption-by-default). The quota allows twice
+# the maximum replicas of both processes.
 apiVersion: v1
 kind: ResourceQuota
 metadata:

@@ -9,12 +9,12 @@
 {{- $known = concat $known (get $presets .) }}
 {{- end }}
 {{- $all := concat $except $known | default list }}
-{{- /* Add-ons in these delete what is held from others than agents: storage drivers, for one. */}}
+{{- /* Add-ons in these namespaces, such as storage drivers, delete protected objects, so only agents need approval there. */}}
 {{- $clustersOwn := list "kube-system" "kube-public" "kube-node-lease" }}
 {{- $beyondAgents := concat $clustersOwn $exclude | uniq }}
 {{- if ne .Values.default.protectFrom "Agents" }}
-# Agents are held back in the cluster's own namespaces, too, which `default` then leaves out. It comes first: an upgrade applies the environments in
-# this order, and no namespace is without one in between.
+# Agents also need approval in the system namespaces, which `default` excludes with these values. This environment comes first, because
+# an upgrade applies them in this order, and no namespace may be unprotected in between.
 apiVersion: kube-countersign.dev/v1alpha1
 kind: ProtectedEnvironment
 metadata:
@@ -73,7 +73,7 @@ spec:
     exclude:
       {{- toYaml (eq .protectFrom "Agents" | ternary $exclude $beyondAgents) | nindent 6 }}
   protectFrom: {{ .protectFrom }}
-  {{- /* Under Agents an exception holds back nobody less, and lets its bearer register Reviewers. */}}
+  {{- /* With protectFrom Agents, the presets are left out: their ServiceAccounts need no approval anyway, and an exemption would let them register Reviewers. */}}
   except:
     {{- toYaml (eq .protectFrom "Agents" | ternary $except $all) | nindent 4 }}
   {{- if eq .protect "Data" }}
@@ -82,7 +82,7 @@ spec:
   {{- with .ownWork }}
   ownWork: {{ . | quote }}
   {{- end }}
-  {{- /* Left out where it is the default: pods from before an upgrade refuse fields that they do not know. */}}
+  {{- /* Omitted if it is the default, because pods from before an upgrade reject fields that they do not know. */}}
   {{- with .keepDeleted }}
   {{- if ne . "168h" }}
   keepDeleted: {{ . | quote }}
@@ -104,7 +104,7 @@ spec:
   mode: {{ .mode }}
   approvals:
     {{- toYaml .approvals | nindent 4 }}
-  {{- /* The operator closes it, and it never opens again. Were it written here, the next upgrade would try to open it. */}}
+  {{- /* The operator closes registration, and it never opens again. With a default here, the next upgrade would try to open it. */}}
   {{- with .registration }}
   registration: {{ . }}
   {{- end }}
@@ -113,7 +113,7 @@ spec:
 {{- end }}
 {{- if .Values.trial.protectFrom }}
 ---
-# Beside `default`, in Audit mode: the decision log says who would have been held (docs/installation/roll-out-gradually.md).
+# A second environment, in Audit mode. The decision log records who would have needed approval (docs/installation/roll-out-gradually.md).
 apiVersion: kube-countersign.dev/v1alpha1
 kind: ProtectedEnvironment
 metadata:

@@ -1,5 +1,5 @@
 {{- $store := printf "%s-history" (trunc 55 .Release.Namespace) }}
-# What agents delete and change is kept here (docs/operations/undo.md). It outlives the release, as kept volumes do.
+# The history records here what agents delete and change (docs/operations/undo.md). It outlives the release, as retained volumes do.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -11,7 +11,7 @@ metadata:
   annotations:
     {{- include "countersign.kept" . | nindent 4 }}
 ---
-# The webhook adds to the history, and reads no Secret of it. It looks for an entry that people ask to discard.
+# The webhook adds entries to the history, and reads none of its Secrets. It reads an entry when people ask to discard it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -44,7 +44,7 @@ rules:
   resources: [secrets]
   verbs: [create, delete]
 ---
-# The webhook looks for the record of a deletion that people ask to discard.
+# The webhook reads the record of a deletion when people ask to discard it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -70,7 +70,7 @@ subjects:
 - {kind: ServiceAccount, name: countersign-{{ index . 1 }}, namespace: {{ $.Release.Namespace }}}
 {{- end }}
 ---
-# It owns the webhook configuration of the same name. So that goes on a rollback to a chart without a history, too.
+# This role owns the webhook configuration of the same name, so a rollback to a chart without a history deletes both.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -82,7 +82,7 @@ rules:
   resources: [validatingwebhookconfigurations]
   resourceNames: [countersign-history]
   verbs: [patch]
-# To put this role under countersign-operator, with which all guards go. OpenShift asks for `delete` to set an owner.
+# To make countersign-operator this role's owner, as it is of all admission policies. OpenShift requires `delete` to set an owner.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
   resourceNames: [countersign-history]

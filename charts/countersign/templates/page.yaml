@@ -1,6 +1,6 @@
 {{- if (.Values.page).host }}
-# The page on which reviewers sign with passkeys. It reads what reviewers read, and creates Approvals. The webhook takes these only if a registered
-# passkey of this very host has signed them.
+# The web UI, in which reviewers approve with passkeys. It reads what reviewers may read, and creates Approvals. The webhook allows
+# these only if a passkey that is registered for this host has signed them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -28,7 +28,7 @@ subjects:
 ---
 {{ include "countersign.deployment" (dict "root" $ "process" "page" "command" "serve-page" "port" 8080 "portName" "http") }}
 ---
-# For your Ingress or Gateway, which brings TLS (docs/administration/set-up-web-ui.md).
+# For your Ingress or Gateway, which terminates TLS (docs/administration/set-up-web-ui.md).
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,7 +1,7 @@
-# For agents: broad, so that Countersign and not RBAC is what holds back the few things that need a signature, but without any right that
-# opens a direct bypass (docs/security/check-for-bypasses.md). Kinds of other API groups are added by a ClusterRole of yours
+# For agents. The role is broad, so that Countersign, and not RBAC, denies the few changes that require approval. But it has no permission
+# that directly bypasses Countersign (docs/security/check-for-bypasses.md). To add kinds of other API groups, create a ClusterRole
 # with the label below.
-# These roles outlive the release: agents go on working while Countersign is away.
+# These roles outlive the release, so that agents can still work after an uninstallation.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -29,7 +29,7 @@ metadata:
     kube-countersign.dev/aggregate-to-agent: "true"
 rules:
 - apiGroups: [""]
-  # Not secrets (other people's credentials: below), not serviceaccounts/token (another identity), not */proxy (another way in), not namespaces/finalize (a deletion's last step).
+  # Omitted: secrets (other people's credentials, see below), serviceaccounts/token (another identity), */proxy (bypasses admission), and namespaces/finalize (a deletion's last step).
   resources:
   - configmaps
   - endpoints
@@ -74,7 +74,7 @@ rules:
   resources: [cronjobs, jobs]
   verbs: {{ $ordinary }}
 - apiGroups: [certificates.k8s.io]
-  # A request for a certificate is ordinary; approving and signing one (its subresources, the verbs approve and sign) is not.
+  # An agent may request a certificate, but may not approve or sign one.
   resources: [certificatesigningrequests]
   verbs: {{ $ordinary }}
 - apiGroups: [coordination.k8s.io]
@@ -99,7 +99,7 @@ rules:
   resources: [poddisruptionbudgets]
   verbs: {{ $ordinary }}
 - apiGroups: [rbac.authorization.k8s.io]
-  # Without bind and escalate the API server lets it grant only what it holds itself.
+  # Without bind and escalate, the API server lets an agent grant only the permissions that it has.
   resources: [clusterrolebindings, clusterroles, rolebindings, roles]
   verbs: {{ $ordinary }}
 - apiGroups: [resource.k8s.io]
@@ -114,12 +114,12 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: {{ $ordinary }}
-# Reads only: who writes these decides whose requests the API server answers.
+# Read-only, because whoever writes these decides whose requests the API server answers.
 - apiGroups: [flowcontrol.apiserver.k8s.io]
   resources: [flowschemas, prioritylevelconfigurations]
   verbs: {{ $read }}
-# Reads only: no admission webhook ever sees a write to an admission policy, and an APIService could put a server of the agent's own in
-# the place of an API that Countersign decides by.
+# Read-only, because no admission webhook sees a write to an admission policy, and an APIService could replace an API that
+# Countersign reads with the agent's own server.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - mutatingadmissionpolicies
@@ -133,8 +133,8 @@ rules:
   resources: [apiservices]
   verbs: {{ $read }}
 ---
-# Change requests: an agent sees where its own stand, and says why in the annotation kube-countersign.dev/reason, the one thing that
-# Countersign lets a requester write. An agent that has the role above in some namespaces only is bound to this one besides.
+# An agent reads the status of its change requests, and gives its reason in the annotation kube-countersign.dev/reason. An admission
+# policy limits what it may patch. An agent that has the role above in only some namespaces is bound to this one too.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -147,8 +147,8 @@ rules:
   resources: [changerequests]
   verbs: [get, list, watch, patch]
 ---
-# Not gathered into the role above: bind it, by a RoleBinding, in the namespaces where an agent installs with Helm, which keeps its releases in
-# Secrets. Bound in the whole cluster, it reads everybody's.
+# This role is not aggregated into the one above. Grant it with a RoleBinding in the namespaces where an agent uses Helm, which stores
+# its releases in Secrets. With a ClusterRoleBinding, the agent could read every Secret.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,5 +1,5 @@
-# This ClusterRole owns the operator's guards (webhook configuration and policies carry an ownerReference to it, set by the operator):
-# `helm uninstall` deletes it, and the garbage collector then removes them, with everything of ours dead.
+# The operator makes this ClusterRole the owner of its webhook configuration and admission policies. `helm uninstall` deletes the role,
+# and the garbage collector then deletes them, even if no Countersign process is running.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "countersign.labels" . | nindent 4 }}
 rules:
-# --- Our own kinds: it reports on all, cleans up what has ended, and closes registration.
+# --- Countersign's custom resources: it writes their status, deletes ended change requests, and closes registration.
 - apiGroups: [kube-countersign.dev]
   resources: [agentidentities, reviewers, protectedenvironments, changerequests]
   verbs: [get, list, watch]
@@ -34,7 +34,7 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [create]
-# --- The jail for agents' writes to admission policies (value policyJail).
+# --- The FlowSchema that throttles agents' writes to admission policies (the value policyJail).
 - apiGroups: [flowcontrol.apiserver.k8s.io]
   resources: [flowschemas, prioritylevelconfigurations]
   verbs: [get, list, watch, create]
@@ -42,7 +42,7 @@ rules:
   resources: [flowschemas, prioritylevelconfigurations]
   resourceNames: [countersign-jail]
   verbs: [patch, delete]
-# --- The guards. RBAC cannot narrow the creation of one to its name; changed and deleted are these alone, nobody else's.
+# --- Admission policies and webhook configurations. RBAC cannot limit `create` by name, but the operator can change and delete only its own.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingwebhookconfigurations
@@ -77,12 +77,12 @@ rules:
   - countersign-records
   - countersign-suspended
   verbs: [patch, delete]
-# Some of these names are those of earlier versions, whose guards it removes.
+# Earlier versions created some of these, and the operator deletes them.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicybindings]
   resourceNames: [countersign-agents-borrowing-1, countersign-agents-data-1, countersign-agents-escalation-1, countersign-makers-1]
   verbs: [patch, delete]
-# The hardened profile's; in the standard one they are taken away.
+# The hardened profile's policies. The operator deletes them in the standard profile.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
   resourceNames:
@@ -120,7 +120,7 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
-# They take the webhook configuration's place while something refuses its return.
+# The fallback policies, which replace the webhook configuration while the operator cannot restore it.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
   resourceNames:
@@ -149,7 +149,7 @@ rules:
   resources: [mutatingwebhookconfigurations]
   resourceNames: [countersign-label]
   verbs: [patch, delete]
-# The policies for all marks, and their bindings.
+# The policies for all of Countersign's labels and annotations, and their bindings.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
   - validatingadmissionpolicies
@@ -168,7 +168,7 @@ rules:
   resources: [clusterroles]
   resourceNames: [countersign-operator]
   verbs: [get]
-# --- Our CRDs, kept at the version of the image. Helm installs them once and never again.
+# --- Countersign's CRDs. The operator updates them to the image's version, because Helm never upgrades a CRD.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [get, create]
@@ -182,12 +182,12 @@ rules:
   - approvals.kube-countersign.dev
   - decisionlogsegments.kube-countersign.dev
   verbs: [update]
-# --- Targets, to see that they are gone (CRDs and our own kinds stand above; the kinds that environments list are in
-# countersign-webhook-listed).
+# --- Targets, to see that they are gone. CRDs and Countersign's custom resources are above, and the kinds that environments list are in
+# countersign-webhook-listed.
 - apiGroups: [""]
   resources: [persistentvolumeclaims, persistentvolumes]
   verbs: [get]
-# --- Volumes, to keep what people sign away. The policy countersign-kept narrows this to the reclaim policy, the claim's UID and our mark.
+# --- PersistentVolumes, to retain them for undo. The policy countersign-kept limits the patch to the reclaim policy, the PVC's UID, and Countersign's label and annotation.
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list, watch, patch]
@@ -196,14 +196,14 @@ rules:
 - {apiGroups: [apps], resources: [daemonsets, deployments, statefulsets], verbs: [watch]}
 - {apiGroups: [batch], resources: [cronjobs], verbs: [watch]}
 - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [watch]}
-# --- Everybody's rights, read to say what agents could do with theirs; and what other authorizers than RBAC say of an agent.
+# --- Roles and bindings, to report what agents can do with their permissions. SubjectAccessReviews also cover authorizers other than RBAC.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, clusterrolebindings, roles, rolebindings]
   verbs: [list, watch]
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-# --- What would go with a namespace, counted for people; some of it may own claims. Never Secrets: to count them is to read them.
+# --- A namespace's contents, which are counted for reviewers, and may own PVCs. Secrets are omitted, because listing them would reveal their data.
 - apiGroups: [""]
   resources: [configmaps, persistentvolumeclaims, pods, services]
   verbs: [get, list]
@@ -227,8 +227,8 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: counters
 subjects:
 - {kind: ServiceAccount, name: countersign-operator, namespace: {{ .Release.Namespace }}}
 ---
-# Its Lease, the webhook's certificate, the authority that signs it, and the addresses that know of notifications. Nobody else reads
-# the last two. `create` cannot be narrowed to a name.
+# The operator's Lease, the webhook's certificate, its certificate authority, and the addresses that have been notified. No other process
+# reads the last two. RBAC cannot limit `create` by name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -251,12 +251,12 @@ rules:
   resources: [secrets]
   resourceNames: [countersign-webhook-tls, countersign-webhook-ca, countersign-notified]
   verbs: [get, update]
-# The records of kept deletions, which have the names of their change requests.
+# The retention records, which are named after their change requests.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch, delete]
 {{- if .Values.authorizer.enabled }}
-# The files of the API server's authorizer, and the address of our Service, which stands in them.
+# The files for the API server's authorizer, and the address of the webhook's Service, which they contain.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [countersign-authorizer]

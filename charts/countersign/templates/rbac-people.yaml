@@ -1,4 +1,4 @@
-# For reviewers: bind it to the group of people who may sign. Who may sign what is decided by Reviewers and environments, not by RBAC.
+# For reviewers: bind it to the group of people who may approve. Reviewers and environments, and not RBAC, decide who may approve what.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -13,8 +13,8 @@ rules:
   resources: [approvals]
   verbs: [create]
 ---
-# For everybody who wants to look: auditors, dashboards, people whose requests wait. Whoever holds view, edit or admin in the whole cluster
-# holds it as well; nothing that writes is gathered into these, since edit and admin are given to agents, too.
+# Read-only, for auditors, dashboards and people whose requests are pending. It is aggregated into view, edit and admin. No role that
+# writes is aggregated into those, because agents are given edit and admin too.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -28,7 +28,7 @@ rules:
   verbs: [get, list, watch]
 - {apiGroups: [kube-countersign.dev], resources: [decisionlogsegments], verbs: [get, list, watch]}
 ---
-# For those who run agents: they say who is one, and whose. Taking an identity away again is held back as docs/reference/decision-rules.md says.
+# For people who register agents and name their sponsors. docs/reference/decision-rules.md says when removing an AgentIdentity requires approval.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -47,9 +47,9 @@ rules:
   resources: [changerequests]
   verbs: [patch]
 ---
-# For people on call who may do without signatures for an hour, announced and told to everybody (docs/operations/break-glass.md). They then register
-# new reviewers with `kubectl countersign add`, which binds these to countersign-reviewer: nobody binds a role with more rights than their own.
-# Nobody is bound to it; cluster-admin can do it anyway.
+# For people on call who may start a break-glass hour, which is announced in advance (docs/operations/break-glass.md). They then register
+# new reviewers with `kubectl countersign add`, which binds these to countersign-reviewer. RBAC lets nobody grant permissions that they lack.
+# The chart binds nobody to this role. A cluster administrator does not need it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -150,7 +150,7 @@ rules:
   resources: [clusterrolebindings]
   resourceNames: [countersign-history, countersign-operator]
   verbs: [get]
-# To see which steps would give an agent more rights.
+# To see which steps would give an agent more permissions.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterrolebindings, clusterroles, rolebindings, roles]
   verbs: [list]

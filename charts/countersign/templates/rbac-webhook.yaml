@@ -1,4 +1,4 @@
-# The webhook reads what it decides by, creates ChangeRequests, and stores its log. It deletes nothing.
+# The webhook reads the objects that its decisions depend on, creates ChangeRequests, and stores its log. It deletes nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -21,7 +21,7 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
-# What would be lost for good, counted at each decision; and the target itself, which may be any of these.
+# The target of a request, and what would be permanently lost with it, which is counted at each decision.
 - apiGroups: [""]
   resources: [persistentvolumeclaims, services]
   verbs: [get, list]
@@ -31,7 +31,7 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [get]
-# What runs, and what makes it reachable.
+# Workloads, and the objects that route traffic to them.
 - apiGroups: [apps]
   resources: [daemonsets, deployments, statefulsets]
   verbs: [get, list]
@@ -51,17 +51,17 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
-# Whose Ingress has caused the Service by which cert-manager answers a challenge.
+# To find the Ingress for which cert-manager has created the Service of an ACME challenge.
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}
 # Which of Flux's sources read the source that an agent changes.
 - {apiGroups: [source.toolkit.fluxcd.io], resources: [externalartifacts, gitrepositories, helmcharts], verbs: [list]}
 - {apiGroups: [source.extensions.fluxcd.io], resources: [artifactgenerators], verbs: [list]}
-# Whether an agent may enter a pod; and what runs on a node that it cordons after a refusal.
+# To decide whether an agent may exec into a pod, and to see what runs on a node that it cordons after a denial.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list]
-# Which accounts are stronger than an agent, and which roles would make one so.
+# To find privileged ServiceAccounts, and the roles that would make one privileged.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, roles]
   verbs: [get, list, watch]
@@ -71,7 +71,7 @@ rules:
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-# By whom the API servers verify its certificate.
+# To read the CA bundle with which the API servers verify the webhook's certificate.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [countersign]
@@ -112,8 +112,8 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: countersign-web
 subjects:
 - {kind: ServiceAccount, name: countersign-webhook, namespace: {{ .Release.Namespace }}}
 ---
-# Kinds that environments list under `resources`: a team adds a ClusterRole with `get` on them and the label below. The rules of this one
-# are filled in by the API server's aggregation controller, so there are none here for an upgrade to fight over.
+# For the kinds that environments list under `resources`, add a ClusterRole with `get` on them and the label below. Kubernetes aggregates
+# those into this role. It has no rules here, so that an upgrade does not conflict with the aggregated ones.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,6 +1,6 @@
-{{- /* `helm test` (docs/installation/install.md): a throw-away agent asks for the deletion of a throw-away namespace, as a dry run, and has to be held back.
-       All hooks bear one name: `helm test --logs` asks for the logs of a pod of each one's name. Nothing of it is there but while the test
-       runs, since uninstalling would leave it. Out of the cluster there are no pods: everything but the pod is there for whoever runs `countersign selftest` by hand. */}}
+{{- /* `helm test` (docs/installation/install.md): a temporary agent deletes a temporary namespace in a dry run, which must be denied.
+       All hooks have the same name, because `helm test --logs` reads the logs of a pod with each hook's name. They exist only during the test,
+       because an uninstallation would leave them. With outOfCluster, the pod is omitted, and the rest serves `countersign selftest`. */}}
 {{- define "countersign.selftest.meta" -}}
 labels:
   {{- include "countersign.labels" . | nindent 2 }}
@@ -19,8 +19,8 @@ metadata:
   {{- include "countersign.selftest.meta" . | nindent 2 }}
 automountServiceAccountToken: false
 ---
-# It makes the namespace and the AgentIdentity, which RBAC cannot narrow to a name, and throws away these alone. The agent is bound to it for
-# the deletion that it is to be held back from; the rest is refused to agents anyway.
+# The test creates a namespace and an AgentIdentity, which RBAC cannot limit by name, and can delete only these two. The agent is bound to
+# this role so that RBAC allows its deletion. Countersign denies agents the rest anyway.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -60,7 +60,7 @@ subjects:
 - {kind: ServiceAccount, name: countersign-selftest, namespace: {{ .Release.Namespace }}}
 - {kind: ServiceAccount, name: countersign-selftest-agent, namespace: {{ .Release.Namespace }}}
 ---
-# The agent's account, which it makes and throws away, and a token of it for ten minutes.
+# The test creates and deletes the agent's ServiceAccount, and requests a token for ten minutes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -97,7 +97,7 @@ metadata:
   name: countersign-selftest
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- /* Like the operator's pods: a proxy beside it would never end. */}}
+    {{- /* The operator's pod labels and annotations may turn off sidecar injection. A sidecar here would never exit. */}}
     {{- merge (deepCopy (.Values.operator.podLabels | default dict)) (include "countersign.labels" . | fromYaml) | toYaml | nindent 4 }}
     app.kubernetes.io/component: selftest
   annotations:
@@ -107,7 +107,7 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
-    # What it said is printed before it goes.
+    # Helm prints the pod's log before it deletes the pod.
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
 spec:
   restartPolicy: Never
