@@ -1,4 +1,4 @@
-"""Tests version skew: the commands that docs/installation/upgrade.md requires before a rollback, and a plugin
+"""Tests version skew: the commands that docs/installation/earlier-builds.md requires before a rollback, and a plugin
 that knows more fields than the cluster.
 """
 
@@ -71,9 +71,7 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         assert "earlier" in line
         assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
         own.api.patch(path("agentidentities", "kiro"), {"spec": {"shared": False}})
-        _life.run_documented_commands(
-            own, "alice", "docs/installation/upgrade.md", section="Steps for particular versions"
-        )
+        _life.run_documented_commands(own, "alice", "docs/installation/earlier-builds.md")
         assert "shared" not in own.api.get(path("agentidentities", "kiro"))["spec"]
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
         assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()
