@@ -1134,6 +1134,10 @@ spec:
                           maxItems: 2
                           type: array
                           x-kubernetes-list-type: atomic
+                        maySurvive:
+                          type: boolean
+                          description: Whether the target's workloads use this PVC, but the target does not own it. The target's operator may
+                            delete it. spec.losses does not count it.
                       required:
                       - kind
                       - name

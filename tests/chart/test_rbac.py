@@ -21,6 +21,7 @@ from countersign.api.types import (
     SubjectKind,
     Suspension,
 )
+from countersign.cache.used_pvcs import WORKLOAD_KINDS
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import ClusterConfig
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
@@ -118,6 +119,15 @@ def test_webhook_and_operator_may_get_every_protected_kind(
     """
     role = chart.find("ClusterRole", f"countersign-{process}")
     assert (row.resource.group, row.resource.resource, "get", "") in set(expand_role_grants(role))
+
+
+@pytest.mark.parametrize("process", ["webhook", "operator"])
+def test_webhook_and_operator_may_read_every_kind_that_uses_pvcs(
+    chart: Chart, process: str
+) -> None:
+    held = set(expand_role_grants(chart.find("ClusterRole", f"countersign-{process}")))
+    for kind in WORKLOAD_KINDS:
+        assert {(kind.group, kind.resource, verb, "") for verb in ("get", "list")} <= held
 
 
 def test_data_owners_role_may_read_the_known_custom_resources_that_own_data(chart: Chart) -> None:

@@ -196,6 +196,10 @@ rules:
 - {apiGroups: [apps], resources: [daemonsets, deployments, statefulsets], verbs: [watch]}
 - {apiGroups: [batch], resources: [cronjobs], verbs: [watch]}
 - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [watch]}
+# --- Which PVCs the workloads of a custom resource use. The other kinds of workload are below.
+- {apiGroups: [""], resources: [replicationcontrollers], verbs: [get, list]}
+- {apiGroups: [apps], resources: [replicasets], verbs: [get, list]}
+- {apiGroups: [batch], resources: [jobs], verbs: [get]}
 # --- Roles and bindings, to report what agents can do with their permissions. SubjectAccessReviews also cover authorizers other than RBAC.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles, clusterrolebindings, roles, rolebindings]

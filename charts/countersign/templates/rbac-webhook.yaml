@@ -44,6 +44,10 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, grpcroutes, httproutes, tcproutes, tlsroutes, udproutes]
   verbs: [get, list]
+# Which PVCs the workloads of a custom resource use.
+- {apiGroups: [""], resources: [replicationcontrollers], verbs: [get, list]}
+- {apiGroups: [apps], resources: [replicasets], verbs: [get, list]}
+- {apiGroups: [batch], resources: [jobs], verbs: [get, list]}
 # Nodes and classes, when an agent asks to delete one.
 - {apiGroups: [""], resources: [nodes], verbs: [get]}
 - {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [get]}

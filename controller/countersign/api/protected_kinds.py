@@ -178,6 +178,11 @@ def must_count_losses(target: Target) -> bool:
     return get_fixed_losses(target) is None
 
 
+def may_have_operator(kind: GroupResource) -> bool:
+    """Whether it is a custom resource, whose operator may delete the PVCs of its workloads."""
+    return kind.group not in BUILT_IN_GROUPS and kind not in CONFIG_KINDS
+
+
 def may_have_dependents(target: Target) -> bool:
     """Whether the protected objects that the target owns are looked up.
 

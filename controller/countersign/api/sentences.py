@@ -98,6 +98,12 @@ _RETAINED: Final = re.compile(
 _ENDED: Final = re.compile(r"(?:Brought back at (?P<restored>\S+)|No longer kept since (\S+))\.")
 _VOLUMES: Final = re.compile(r"(\d{1,9}) volumes?, (.+)")
 _ALL_OBJECTS: Final = ("every object", "the object and")
+NO_CONTROLLER: Final = ", which has no controller"
+"""Follows the name of a pod that is permanently lost with its namespace."""
+
+
+def names_lost_pod(retention: Retention) -> bool:
+    return any(loss.endswith(NO_CONTROLLER) for loss in retention.lost)
 
 
 def render_data_retention_message(retention: Retention) -> str:

@@ -140,6 +140,7 @@ def build_loss_status_fields(losses: LossList) -> Json:
                     "claim": each.claim,
                     "diskRetained": each.is_disk_retained,
                     "addresses": list(each.addresses),
+                    **({"maySurvive": True} if each.may_survive else {}),
                 }
                 for each in losses.items
             ],
@@ -161,6 +162,7 @@ def read_losses_from_status(status: JsonObject) -> LossList:
             get_string(each, "claim"),
             each.get("diskRetained", False),
             tuple(get_list(each, "addresses")),
+            each.get("maySurvive", False),
         )
         for each in get_list(fields, "items")
         if get_string(each, "kind") in tuple(LossKind)

@@ -42,6 +42,8 @@ class Loss(NamedTuple):
     is_disk_retained: bool = False
     """Whether the volume's own reclaim policy is Retain."""
     addresses: tuple[str, ...] = ()
+    may_survive: bool = False
+    """Whether the target's workloads only use this PVC, so that its operator decides if it goes."""
 
 
 class LossList(NamedTuple):

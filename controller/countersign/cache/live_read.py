@@ -148,7 +148,11 @@ class ApiLiveReader(ApiTargetReader):
                 all_requests = start(self._list_all_requests(timeout))
             unretained = None
             if query.volumes_of:
-                unretained = start(self.find_unretained_volumes(query.volumes_of, timeout))
+                unretained = start(
+                    self.find_unretained_volumes(
+                        query.volumes_of, timeout, with_used=query.with_used_volumes
+                    )
+                )
             earlier = [
                 start(self._list_earlier_deletions(each, timeout)) for each in query.recreated
             ]

@@ -7,6 +7,9 @@ A deletion's losses are found in up to three steps:
    which are the same for every object: deleting a PVC, for example, always loses one volume.
 2. If `may_have_dependents`, find the other protected objects that it owns.
 3. If the deletion may be own work, find out who created what would be lost.
+
+An approval also retains the disks that a custom resource's workloads use (used_pvcs.py). These are
+not among the losses, whose numbers reviewers sign.
 """
 
 import asyncio
@@ -35,6 +38,7 @@ from countersign.api.protected_kinds import (
     get_affected_namespace,
     get_fixed_losses,
     may_have_dependents,
+    may_have_operator,
     must_count_losses,
 )
 from countersign.api.retained_volumes import RETAIN
@@ -51,6 +55,8 @@ from countersign.cache.owners import (
     is_ephemeral_pvc,
     trim_to_ownership_fields,
 )
+from countersign.cache.used_pvcs import find_used_pvcs
+from countersign.cache.views import PvcsAtRisk
 from countersign.cache.workload_owners import create_workload_owner_resolver, find_owned_workloads
 from countersign.decision.own_work import NEVER_OWN
 from countersign.decision.snapshot import Snapshot
@@ -65,6 +71,7 @@ from countersign.kube.document import (
     JsonObject,
     get_name,
     get_namespace,
+    get_namespaced_name,
     get_string,
     get_uid,
 )
@@ -473,14 +480,28 @@ class ApiTargetReader:
     async def _read_volume(self, name: str, timeout: float) -> JsonObject | None:
         return await self.read_target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
 
-    async def find_unretained_volumes(self, target: Target, timeout: float) -> tuple[str, ...]:
+    async def find_pvcs_at_risk(self, target: Target, *, timeout: float) -> PvcsAtRisk:
+        """Raises CannotDecideError."""
+        try:
+            async with asyncio.timeout(timeout):
+                deleted, used = await self._list_pvcs_at_risk(target, timeout, with_used=True)
+        except TimeoutError as error:
+            raise CannotDecideError("finding its PVCs took too long.") from error
+        except (ApiError, MalformedObjectError) as error:
+            raise CannotDecideError(f"finding its PVCs failed ({error}).") from error
+        return PvcsAtRisk(
+            frozenset(map(get_namespaced_name, deleted)), frozenset(map(get_namespaced_name, used))
+        )
+
+    async def find_unretained_volumes(
+        self, target: Target, timeout: float, *, with_used: bool
+    ) -> tuple[str, ...]:
         """Some of the volumes that this deletion must wait for; empty once all are retained.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        if target.kind != PVCS and not must_count_losses(target):
-            return ()  # Countersign retains no volumes for this kind, such as a CRD.
-        pvcs = await self._list_lost_pvcs(target, timeout)
+        deleted, used = await self._list_pvcs_at_risk(target, timeout, with_used=with_used)
+        pvcs = [*deleted, *used]
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
         # the PVC's UID.
         bindings = {
@@ -521,23 +542,33 @@ class ApiTargetReader:
                 return frozenset(retained)
             query["continue"] = next_page
 
-    async def _list_lost_pvcs(self, target: Target, timeout: float) -> list[JsonObject]:
-        """The PVCs that would be deleted with the target, except a namespace's temporary ones.
+    async def _list_pvcs_at_risk(
+        self, target: Target, timeout: float, *, with_used: bool
+    ) -> tuple[list[JsonObject], list[JsonObject]]:
+        """The two parts of `PvcsAtRisk`, without a namespace's temporary PVCs.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         if target.kind == PVCS:
             pvc = await self.read_target(target, timeout=timeout)
-            return [trim_to_ownership_fields(pvc or {})]
+            return [trim_to_ownership_fields(pvc)] if pvc else [], []
+        if not must_count_losses(target):
+            return [], []  # Countersign retains no volumes for this kind, such as a CRD.
         if target.kind == NAMESPACES:
             pvcs = await self._list_pvcs(target.name, timeout)
-            return [pvc for pvc in pvcs if not is_ephemeral_pvc(pvc)]
-        losses = await self._count_owned(target, timeout, allow_stale=False)
-        owned = set(losses.pvcs)
-        if not owned:
-            return []
+            return [pvc for pvc in pvcs if not is_ephemeral_pvc(pvc)], []
+        owned = set((await self._count_owned(target, timeout, allow_stale=False)).pvcs)
+        needs_used = with_used and may_have_operator(target.kind)
+        if not (owned or needs_used):
+            return [], []
         pvcs = await self._list_pvcs(target.namespace, timeout)
-        return [pvc for pvc in pvcs if _format_pvc_name(pvc, target) in owned]
+        deleted = [pvc for pvc in pvcs if _format_pvc_name(pvc, target) in owned]
+        if not needs_used:
+            return deleted, []
+        others = [pvc for pvc in pvcs if _format_pvc_name(pvc, target) not in owned]
+        read = partial(self.read_target, timeout=timeout)
+        used = await find_used_pvcs(self._api, read, target, others, timeout)
+        return deleted, [pvc for pvc in others if get_uid(pvc) in used]
 
     async def _list_pvcs(self, namespace: str, timeout: float) -> list[JsonObject]:
         return await self._list_objects(

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from countersign.api.deployers import FluxSourceConsumer
 from countersign.api.types import Losses, Target
@@ -38,6 +38,19 @@ class CachedState(Protocol):
         """
 
 
+class PvcsAtRisk(NamedTuple):
+    """The PVCs whose disks a deletion must retain, each as NAMESPACE/NAME."""
+
+    deleted: frozenset[str] = frozenset()
+    """Kubernetes deletes these with the target."""
+    used: frozenset[str] = frozenset()
+    """The other PVCs that a custom resource's workloads use. Its operator may delete them."""
+
+    @property
+    def names(self) -> frozenset[str]:
+        return self.deleted | self.used
+
+
 @dataclass(frozen=True, slots=True)
 class LiveReadQuery:
     """What a live read must fetch besides Reviewers, AgentIdentities and ProtectedEnvironments."""
@@ -53,6 +66,8 @@ class LiveReadQuery:
     """Whether to read all change requests. They show whether registration is closed."""
     volumes_of: Target | None = None
     """The target for which to check that its volumes are retained."""
+    with_used_volumes: bool = False
+    """Whether that check includes `PvcsAtRisk.used`, which only an approval retains."""
     recreated: tuple[Target, ...] = ()
     """The targets that may have been recreated after an approved deletion.
 
@@ -75,6 +90,7 @@ class LiveReadQuery:
             with_creators=self.with_creators or other.with_creators,
             all_requests=self.all_requests or other.all_requests,
             volumes_of=self.volumes_of or other.volumes_of,
+            with_used_volumes=self.with_used_volumes or other.with_used_volumes,
             recreated=tuple(dict.fromkeys((*self.recreated, *other.recreated))),
         )
 
@@ -88,6 +104,7 @@ class LiveReadQuery:
             and (self.with_creators or not other.with_creators)
             and (self.all_requests or not other.all_requests)
             and other.volumes_of in (None, self.volumes_of)
+            and (self.with_used_volumes or not other.with_used_volumes)
             and set(other.recreated) <= set(self.recreated)
         )
 
@@ -119,6 +136,9 @@ class LiveReader(Protocol):
         The API server may answer from its own cache, so the numbers can be stale. A live read
         counts again before a protected deletion is allowed.
         """
+
+    async def find_pvcs_at_risk(self, target: Target, *, timeout: float) -> PvcsAtRisk:
+        """What the webhook checks before an approved deletion. Raises CannotDecideError."""
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object with the target's name, or None. Raises CannotDecideError.

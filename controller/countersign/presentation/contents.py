@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from countersign.api.quantity import parse_quantity_bytes
+from countersign.api.sentences import names_lost_pod
 from countersign.api.status_types import Loss, LossKind
 from countersign.presentation.recoverability import are_secrets_restorable, format_size
 from countersign.presentation.request_view import ContentsView, RequestView, TargetView
@@ -42,11 +43,19 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
     if not change_request.target.is_namespace:
         kind = format_kind(change_request.target)
         return "1 object" if kind == change_request.target.resource else f"1 {kind}"
-    return ", ".join(
+    skipped = ["persistentvolumeclaims"] if skip_pvcs else []
+    # Callers say that these objects are restorable, and have just named the pods that are not.
+    has_lost_pods = names_lost_pod(change_request.retention)
+    if has_lost_pods:
+        skipped.append("pods")
+    summary = ", ".join(
         format_count(each.total, _format_resource(each.resource))
         for each in list_namespace_contents(change_request)
-        if not (skip_pvcs and each.resource == "persistentvolumeclaims")
+        if each.resource not in skipped
     )
+    if has_lost_pods and not summary:
+        return "Objects other than Pods"
+    return summary
 
 
 def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
@@ -127,6 +136,7 @@ def _describe_lost_resource(loss: Loss) -> ResourceRow:
         "PersistentVolumeClaim" if loss.kind is LossKind.CLAIM else "PersistentVolume",
         loss.name
         + (f", bound to {loss.claim}" if loss.claim else "")
+        + (" (may go with it)" if loss.may_survive else "")
         + (" (reclaim policy Retain)" if loss.is_disk_retained else ""),
         size,
     )

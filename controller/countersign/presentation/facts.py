@@ -131,6 +131,8 @@ def describe_deletion(change_request: RequestView, now: datetime) -> Fact:
         lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
     if pvc := describe_volume_pvc(change_request):
         lines.append(pvc)
+    if used := describe_used_pvcs(change_request):
+        lines.append(used)
     if recoverability.lost:
         lines.append((PERMANENTLY_LOST, f" {'; '.join(recoverability.lost)}."))
     if (
@@ -147,6 +149,17 @@ def describe_volume_pvc(change_request: RequestView) -> Line:
     if not change_request.volume_pvc:
         return ()
     return (f"Volume of PVC {change_request.volume_pvc}.",)
+
+
+def describe_used_pvcs(change_request: RequestView) -> Line:
+    """Names the PVCs that a custom resource's workloads use, and that the signed counts omit."""
+    losses = change_request.losses
+    names = ", ".join(loss.name for loss in losses.items if loss.may_survive)
+    if not names:
+        return ()
+    if losses.more_claims:
+        names += ", and perhaps others"
+    return (f"PVCs that may go with it, since its workloads use them: {names}.",)
 
 
 def _describe_data_recovery(recoverability: Recoverability) -> Line:

@@ -126,7 +126,11 @@ def format_volume_size_and_count(change_request: RequestView) -> str:
         _format_total_size(change_request),
     )
     volumes = format_count(count, "volume") if count else ""
-    return f"{size} on {volumes}" if size and volumes else volumes
+    data = f"{size} on {volumes}" if size and volumes else volumes
+    may_survive = any(loss.may_survive for loss in change_request.losses.items)
+    if may_survive and change_request.retention.volume_count:
+        return f"Up to {data}"
+    return data
 
 
 def _format_total_size(change_request: RequestView) -> str:
@@ -174,7 +178,7 @@ def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, 
     is_known = _are_cascading_deletions_known(target) or spares_deployed_objects(change_request)
     if not retention.lost and not is_known:
         lost.append("anything unrecorded that goes with it, such as cloud resources")
-    return tuple(lost)
+    return tuple(dict.fromkeys(lost))
 
 
 def spares_deployed_objects(change_request: RequestView) -> bool:

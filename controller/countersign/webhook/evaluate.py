@@ -134,6 +134,15 @@ class Evaluation:
     """The live read that has confirmed the verdict. None until `decide_live` has run."""
 
     @property
+    def is_own_work(self) -> bool:
+        """AUDIT counts too: any environment in Enforce mode has allowed the change as own work."""
+        verdict = self.verdict
+        return isinstance(verdict, AllowVerdict) and verdict.reason in (
+            Reason.OWN_WORK,
+            Reason.AUDIT,
+        )
+
+    @property
     def needs_retention(self) -> bool:
         """Whether the verdict allows a deletion whose data must be retained.
 
@@ -142,9 +151,7 @@ class Evaluation:
         verdict = self.verdict
         if not isinstance(verdict, AllowVerdict) or self.facts.is_scale_to_zero:
             return False
-        # AUDIT is treated like OWN_WORK: if an environment in Enforce mode applies too, it has
-        # allowed the change as own work.
-        if verdict.reason in (Reason.OWN_WORK, Reason.AUDIT):
+        if self.is_own_work:
             return get_own_work_retention(self.facts.applicable.environments) > timedelta()
         if verdict.change_request is None or not isinstance(self.facts.change, Deletion):
             return False

@@ -33,6 +33,12 @@ class LossModel(Closed):
         tuple[_Line, ...],
         Field(max_length=2, description="The load balancer's addresses.", json_schema_extra=ATOMIC),
     ] = ()
+    may_survive: Annotated[
+        bool | None,
+        Field(
+            description="Whether the target's workloads use this PVC, but the target does not own it. The target's operator may delete it. spec.losses does not count it."
+        ),
+    ] = None
 
 
 class LossDetailsModel(Closed):

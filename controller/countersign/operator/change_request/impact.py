@@ -181,29 +181,31 @@ class ImpactAnalyzer:
             balancer = _describe_load_balancer_as_loss(
                 await self._live.read_target(target, timeout=_TIMEOUT_SECONDS) or {}
             )
-            owned = await self._describe_owned_pvcs(target)
+            owned = await self._describe_pvcs_at_risk(target)
             if balancer is None:
                 return owned
             return LossList((*owned.items, balancer[1]), owned.more_claims)
-        return await self._describe_owned_pvcs(target)
+        return await self._describe_pvcs_at_risk(target)
 
-    async def _describe_owned_pvcs(self, target: Target) -> LossList:
-        deleted_claims = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).pvcs
-        if not deleted_claims:
-            return LossList()
-        path = f"/api/v1/namespaces/{target.namespace}" if target.namespace else "/api/v1"
-        named = frozenset(
-            deleted_claims
-            if not target.namespace
-            else (f"{target.namespace}/{claim}" for claim in deleted_claims)
-        )
-        claims, more_claims = await self._describe_largest_data_losses(
+    async def _describe_pvcs_at_risk(self, target: Target) -> LossList:
+        at_risk = await self._live.find_pvcs_at_risk(target, timeout=_TIMEOUT_SECONDS)
+        deleted, more_deleted = await self._describe_pvcs(target.namespace, at_risk.deleted)
+        used, more_used = await self._describe_pvcs(target.namespace, at_risk.used)
+        uncertain = (loss._replace(may_survive=True) for loss in used)
+        return LossList((*deleted, *uncertain), more_deleted + more_used)
+
+    async def _describe_pvcs(
+        self, namespace: str, names: frozenset[str]
+    ) -> tuple[tuple[Loss, ...], int]:
+        if not names:
+            return (), 0
+        path = f"/api/v1/namespaces/{namespace}" if namespace else "/api/v1"
+        return await self._describe_largest_data_losses(
             f"{path}/persistentvolumeclaims",
             lambda claim: (
-                _describe_pvc_as_data_loss(claim) if get_namespaced_name(claim) in named else None
+                _describe_pvc_as_data_loss(claim) if get_namespaced_name(claim) in names else None
             ),
         )
-        return LossList(claims, more_claims)
 
     async def build_review_status(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime
@@ -367,12 +369,11 @@ class ImpactAnalyzer:
             case _ if target.kind in RUNNING_KINDS:
                 usage = get_route_usage(live_object)
             case _:  # for third-party kinds, we can only check whether their PVCs are mounted
-                deleted_claims = (
-                    (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).pvcs
-                    if target.namespace
-                    else ()
-                )
-                usage = namespace_usage.get_pvc_usage(deleted_claims)
+                claims = []
+                if target.namespace:
+                    at_risk = await self._live.find_pvcs_at_risk(target, timeout=_TIMEOUT_SECONDS)
+                    claims = [name.partition("/")[2] for name in at_risk.names]
+                usage = namespace_usage.get_pvc_usage(claims)
                 if usage.use is not UsageState.MOUNTED:
                     usage = TargetUsage(UsageState.UNKNOWN)
         return usage

@@ -7,17 +7,17 @@ allow the deletion (docs/reference/decision-rules.md, Retention of deleted data)
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, PVCS, must_count_losses
+from countersign.api.protected_kinds import NAMESPACES, PVCS
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossList
 from countersign.api.types import ChangeRequest
-from countersign.cache.views import LiveReader
+from countersign.cache.views import LiveReader, PvcsAtRisk
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import get_retention_period, has_cascading_deletions
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
@@ -36,6 +36,7 @@ from countersign.features.undo.volumes.status import (
     describe_objects_saved_in_history,
     describe_unrestorable_objects,
     describe_unretainable_data,
+    is_never_restored,
     select_load_balancer_losses,
     summarize_volume_count_and_size,
 )
@@ -48,11 +49,20 @@ from countersign.features.undo.volumes.store import (
 from countersign.kube.api import Api, Clock
 from countersign.kube.document import get_uid
 from countersign.kube.durations import render_duration
+from countersign.kube.errors import CannotDecideError
 from countersign.operator.status import StatusWriter
 
 _log: Final = logging.getLogger(__name__)
 _TIMEOUT_SECONDS: Final = 10.0
-_OWNED_PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs an object owns
+_PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs a deletion risks
+_PAUSE_FACTOR: Final = 5  # A lookup is repeated no sooner than after this many times its duration.
+
+
+@dataclass(frozen=True, slots=True)
+class _PvcLookup:
+    valid_until: datetime
+    pvcs: PvcsAtRisk
+    error: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,9 +100,7 @@ class RetentionReconciler:
         self._advance = advance
         self._copies = copies
         self._retained_altered: set[Volume] = set()
-        # By change request: the PVCs that would be deleted with its target, and when they were
-        # read.
-        self._owned: dict[str, tuple[datetime, frozenset[str]]] = {}
+        self._lookups: dict[str, _PvcLookup] = {}  # by change request
         self._own_work = OwnWorkRetainer(clock, live, store, copies)
         self._copy_updates = CopyUpdateReconciler(store, copies)
         self._lifecycle = RecordLifecycleReconciler(
@@ -171,6 +179,8 @@ class RetentionReconciler:
     def _promise_objects(self, request: ChangeRequest, retention: Retention) -> Retention:
         """Adds what the history records, and whether that and `lost` cover all that is deleted."""
         objects = self._describe_recorded_objects(request)
+        if is_never_restored(request.target):
+            objects = ""
         records_dependents = bool(objects) and has_cascading_deletions(request)
         covers_all = request.target.kind == NAMESPACES or records_dependents
         return retention._replace(objects=objects, covers_all_objects=covers_all)
@@ -280,26 +290,38 @@ class RetentionReconciler:
         return all(volume is not None and volume.policy == RETAIN for volume in volumes)
 
     async def _find_affected_volumes(self, change_request: ChangeRequest) -> list[Volume]:
-        """The volumes whose PVCs would be deleted with the target. Raises CountersignError."""
+        """The volumes whose PVCs may be deleted with the target. Raises CountersignError."""
         target = change_request.target
         bound = [volume for volume in self._store.volumes.values() if volume.has_bound_pvc]
         if target.kind == NAMESPACES:
             return [volume for volume in bound if volume.namespace == target.name]
         if target.kind == PVCS:
             return [volume for volume in bound if volume.claim_uid == target.uid]
-        if not must_count_losses(target):
-            return []
-        now = self._clock.now()
-        read_at, claims = self._owned.get(
-            change_request.meta.name, (now - _OWNED_PVC_REFRESH, frozenset[str]())
-        )
-        if now - read_at >= _OWNED_PVC_REFRESH:
-            found = (await self._live.count_losses(target, timeout=_TIMEOUT_SECONDS)).pvcs
-            claims = frozenset(
-                f"{target.namespace}/{claim}" if target.namespace else claim for claim in found
-            )
-            self._owned[change_request.meta.name] = (now, claims)
+        claims = (await self._find_pvcs_at_risk(change_request)).names
         return [volume for volume in bound if volume.namespaced_pvc_name in claims]
+
+    async def _find_pvcs_at_risk(self, change_request: ChangeRequest) -> PvcsAtRisk:
+        """Raises CannotDecideError.
+
+        A slow lookup is repeated less often, even if it has failed, because all other change
+        requests wait for it.
+        """
+        name = change_request.meta.name
+        began = self._clock.now()
+        if name not in self._lookups or began >= self._lookups[name].valid_until:
+            try:
+                pvcs = await self._live.find_pvcs_at_risk(
+                    change_request.target, timeout=_TIMEOUT_SECONDS
+                )
+                lookup = _PvcLookup(began + _PVC_REFRESH, pvcs)
+            except CannotDecideError as error:
+                lookup = _PvcLookup(began, PvcsAtRisk(), str(error))
+            rested = began + _PAUSE_FACTOR * (self._clock.now() - began)
+            self._lookups[name] = replace(lookup, valid_until=max(lookup.valid_until, rested))
+        lookup = self._lookups[name]
+        if lookup.error:
+            raise CannotDecideError(lookup.error)
+        return lookup.pvcs
 
     def _build_scope(
         self, request: ChangeRequest, snapshot: Snapshot, expiry: datetime, *, is_promised: bool
@@ -324,7 +346,13 @@ class RetentionReconciler:
         """Write the deletion record, or add to the existing one."""
         claims = await self._copy_claims(record.volumes)
         if request.target.kind != PVCS:
-            claims = [claim for claim in claims if not self._copies.is_temporary(claim)]
+            lookup = self._lookups.get(request.meta.name)
+            used = lookup.pvcs.used if lookup else frozenset()
+            claims = [
+                claim
+                for claim in claims
+                if f"{claim.namespace}/{claim.name}" in used or not self._copies.is_temporary(claim)
+            ]
         if existing:
             volumes = {volume.name: volume for volume in (*existing.volumes, *record.volumes)}
             record = record._replace(volumes=list(volumes.values()), omitted=existing.omitted or ())
@@ -372,8 +400,8 @@ class RetentionReconciler:
     async def reconcile(self, snapshot: Snapshot) -> None:
         """Process all deletion records and retained volumes. Raises CountersignError."""
         self._store.check()
-        self._owned = {
-            name: owned for name, owned in self._owned.items() if name in snapshot.requests
+        self._lookups = {
+            name: lookup for name, lookup in self._lookups.items() if name in snapshot.requests
         }
         is_paused = self._lifecycle.was_record_recently_discarded
         steps: Sequence[Callable[[], Awaitable[None]]] = (

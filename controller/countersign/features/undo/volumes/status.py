@@ -22,11 +22,17 @@ from countersign.api.protected_kinds import (
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention
+from countersign.api.sentences import NO_CONTROLLER
 from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import ChangeRequest, GroupResource, Target
 from countersign.cache.discovery import discover_namespaced_kinds
 from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
-from countersign.features.undo.history.kinds import RUN_ONCE
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import (
+    RUN_ONCE,
+    is_recorded_kind,
+    would_creation_start_backup_or_job,
+)
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_uid
 
@@ -85,6 +91,12 @@ def describe_objects_saved_in_history(request: ChangeRequest, *, secrets: bool) 
     return "a copy of it" if must_count_losses(target) else ""
 
 
+def is_never_restored(target: Target) -> bool:
+    """Whether `undo` leaves the object deleted, even if the history has recorded its deletion."""
+    place = ObjectLocation(target.group, "", target.resource, target.namespace, target.name)
+    return would_creation_start_backup_or_job(place) or not is_recorded_kind(place)
+
+
 async def describe_unrestorable_objects(
     api: Api, request: ChangeRequest, *, history_enabled: bool, secrets: bool
 ) -> list[str]:
@@ -97,7 +109,7 @@ async def describe_unrestorable_objects(
         return []
     if not history_enabled or not describe_objects_saved_in_history(request, secrets=secrets):
         return ["every object in it, with Secrets" if target.kind == NAMESPACES else "the object"]
-    lost = []
+    lost = ["the object"] if is_never_restored(target) else []
     if not secrets and has_cascading_deletions(request):
         lost.append("the contents of Secrets")
     if target.kind != NAMESPACES:
@@ -115,7 +127,7 @@ async def _describe_pods_without_controller(api: Api, namespace: str) -> list[st
         for pod in page.objects:
             owners = get_list(pod, "metadata", "ownerReferences")
             if not any(owner.get("controller") for owner in owners):
-                pods.append(f"Pod {get_name(pod)}, which has no controller")
+                pods.append(f"Pod {get_name(pod)}{NO_CONTROLLER}")
     if len(pods) <= _MAX_LISTED_NAMES:
         return pods
     return [*pods[:_MAX_LISTED_NAMES], f"and {len(pods) - _MAX_LISTED_NAMES} more such Pods"]
