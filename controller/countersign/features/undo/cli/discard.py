@@ -47,6 +47,7 @@ from countersign.features.undo.cli.select.disks import (
 )
 from countersign.features.undo.cli.select.scope import read_history_of_names
 from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.volumes.record import find_record_outlasting_discard
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
@@ -108,7 +109,7 @@ def discard_retained_data(
     records = list_deletion_records(cluster, terminal)
     retained = list_retained_volumes(cluster)
     if not name:
-        _discard_deletions(cluster, terminal, records, retained, "", (), yes=yes)
+        _discard_deletions(cluster, terminal, records, retained, "", (), shared={}, yes=yes)
         return 0
     reader = HistoryReader(cluster)
     history = read_history_of_names(reader, HistoryFilter(names=[name]), records)
@@ -120,7 +121,10 @@ def discard_retained_data(
     if all(each.is_namespace or each.kind is RecordKind.RELEASED for each in chosen):
         entries = list_entries_of_namespace(history, name, others)
     if chosen:
-        _discard_deletions(cluster, terminal, chosen, retained, name, entries, yes=yes)
+        shared = _find_shared_volumes(records, chosen, retained)
+        _discard_deletions(
+            cluster, terminal, chosen, retained, name, entries, shared=shared, yes=yes
+        )
     elif entries:
         confirm_and_delete_entries(
             cluster, terminal, entries, name, f"the objects in namespace {name}", yes=yes
@@ -144,15 +148,17 @@ def _discard_deletions(
     name: str,
     entries: Sequence[HistoryEntry],
     *,
+    shared: Mapping[str, DeletionRecord],
     yes: bool,
 ) -> None:
     """Shows what will be lost, asks the user, and deletes the data of the `chosen` deletions.
 
     It annotates their records, and waits until the operator has given each volume its original
     reclaim policy back. That deletes the disk, unless a PVC uses it. Then it deletes the history
-    `entries`. `name` is what the user typed, or "" for `--all`.
+    `entries`. `name` is what the user typed, or "" for `--all`. The `shared` volumes stay retained.
     """
-    volumes = _select_volumes(retained, chosen, is_all=not name)
+    unshared = {volume: retained[volume] for volume in retained if volume not in shared}
+    volumes = _select_volumes(unshared, chosen, is_all=not name)
     if not volumes and not chosen:
         terminal.print_line(
             _describe_remaining_history(cluster) or "There is no retained data to delete."
@@ -162,7 +168,12 @@ def _discard_deletions(
     in_use = [volume for volume in volumes.values() if is_bound(volume)]
     title, expected_answer = _name_deletions(chosen, name)
     terminal.print_line(style_bold(f"Permanently delete the retained data of {title}"))
-    terminal.print_titled_rows(_list_consequences(chosen, released, in_use, entries))
+    staying = [
+        f"{_describe_volume(retained[volume])}, retained for {record.name}"
+        for volume, record in shared.items()
+    ]
+    rows = _list_consequences(chosen, released, in_use, entries)
+    terminal.print_titled_rows([*rows, ("Not deleted (shared)", staying)])
     if not yes:
         what = f"the name {expected_answer}" if name else "the word all"
         question = f"This cannot be undone. To continue, type {what}: "
@@ -253,6 +264,26 @@ def _select_records(
     raise CountersignError(
         f"Nothing was changed: the volume {name} is bound, or Countersign's operator has not yet seen that it is released."
     )
+
+
+def _find_shared_volumes(
+    records: Sequence[DeletionRecord],
+    chosen: Sequence[DeletionRecord],
+    volumes: Mapping[str, JsonObject],
+) -> dict[str, DeletionRecord]:
+    """Returns the volumes of the `chosen` records that another record keeps, each with that one."""
+    from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
+
+    now = SystemClock().now()
+    afterwards = [
+        record._replace(is_discarded=True) if record in chosen else record for record in records
+    ]
+    listed = {name for record in chosen for name in record.volume_names}
+    shared = {}
+    for name in sorted(listed & volumes.keys()):
+        if other := find_record_outlasting_discard(afterwards, parse_volume(volumes[name]), now):
+            shared[name] = other
+    return shared
 
 
 def _select_volumes(

@@ -12,7 +12,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume
-from countersign.features.undo.volumes.record import DeletionRecord
+from countersign.features.undo.volumes.record import DeletionRecord, find_record_outlasting_discard
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.document import Json
 
@@ -50,15 +50,14 @@ def plan_reclaim(
     is_in_use = volume.has_bound_pvc and not volume.has_another_pvc
     if reason is ReclaimReason.UNUSED_APPROVAL and not is_in_use:
         return None  # Its PVC was deleted all the same.
-    if reason is ReclaimReason.DISCARD:
-        if volume.advance and volume.has_bound_pvc:
-            return None  # Its environment retains it, whatever happens to a record.
-    elif volume.policy == RETAIN:  # Otherwise somebody else has already taken it off Retain.
+    if reason is ReclaimReason.DISCARD and volume.advance and volume.has_bound_pvc:
+        return None  # Its environment retains it, whatever happens to a record.
+    if volume.policy == RETAIN:  # Otherwise somebody else has already taken it off Retain.
         if store.may_be_in_malformed_record(volume):
             return None  # That record's deadline is unknown.
         if reason is ReclaimReason.DEADLINE and not _is_past_deadline(store, volume, now):
             return None
-        if other := _find_other_running_record(store, volume, now):
+        if other := _find_other_running_record(store, volume, reason, now):
             if volume.retention is None:
                 return None
             return Reclaim({}, replace(volume.retention, record=other.name, until=other.until))
@@ -92,8 +91,10 @@ def _is_past_deadline(store: RetentionStore, volume: Volume, now: datetime) -> b
 
 
 def _find_other_running_record(
-    store: RetentionStore, volume: Volume, now: datetime
+    store: RetentionStore, volume: Volume, reason: ReclaimReason, now: datetime
 ) -> DeletionRecord | None:
+    if reason is ReclaimReason.DISCARD:
+        return find_record_outlasting_discard(store.list_records_of(volume), volume, now)
     for record in store.list_records_of(volume):
         is_own = volume.retention is not None and record.name == volume.retention.record
         if not (is_own or record.is_discarded or record.has_ended(now)):

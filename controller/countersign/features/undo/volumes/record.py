@@ -12,8 +12,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from enum import Enum, auto
 from types import MappingProxyType
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_REVOKED,
@@ -45,6 +46,9 @@ from countersign.kube.document import (
 from countersign.kube.times import parse_time, render_time
 from countersign.presentation.request_view import TargetView
 from countersign.presentation.titles import format_target
+
+if TYPE_CHECKING:
+    from countersign.api.retained_volumes import Volume
 
 # The keys of the ConfigMap.
 RECORD_KEY: Final = "record"
@@ -208,6 +212,32 @@ class DeletionRecord(NamedTuple):
         at = self.approved
         entry = HistoryEntry(self.name, at, at, DELETE, place, namespace_uid=namespace_uid)
         return RecordedChange(entry, {"object": manifest}, is_from_operator=True)
+
+
+def find_record_outlasting_discard(
+    records: Sequence[DeletionRecord], volume: "Volume", now: datetime
+) -> DeletionRecord | None:
+    """Returns a running record that still needs a volume of the discarded ones among `records`.
+
+    The operator then keeps the volume, and `discard` says so. Two kinds of record do not count:
+
+    - That of own work, if the discarded deletion certainly includes the PVC. The two records then
+      stand for one deletion. That is not certain for a custom resource, whose PVCs may survive it.
+    - With `retainVolumes: Always`, one for an earlier PVC of the volume, since each has its record.
+    """
+    listing = [record for record in records if volume.name in record.volume_names]
+    is_certain = any(
+        record.is_discarded and record.target.group in BUILT_IN_GROUPS for record in listing
+    )
+    for record in listing:
+        if record.is_discarded or record.is_unused or record.has_ended(now):
+            continue
+        if is_certain and record.kind is RecordKind.OWN_WORK:
+            continue
+        uids = [listed.uid for listed in record.volumes if listed.name == volume.name]
+        if volume.advance is None or volume.claim_uid in ("", *uids):
+            return record
+    return None
 
 
 def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:

@@ -5,6 +5,7 @@ The functions raise CountersignError.
 
 from collections.abc import Sequence
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.notes import StepCause
@@ -12,7 +13,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import load_cascades
 from countersign.features.undo.cli.read.claims import mounts_claim
 from countersign.features.undo.cli.read.live import try_reading_live_objects
-from countersign.features.undo.cli.read.presence import Present
+from countersign.features.undo.cli.read.presence import Present, is_alive
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -31,7 +32,7 @@ from countersign.features.undo.history.inventory import (
     parse_inventory,
 )
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import get_mapping
+from countersign.kube.document import get_mapping, get_uid
 
 
 def add_selected_changes(_: Context, draft: Draft) -> Draft:
@@ -48,13 +49,36 @@ def add_contents_of_records(context: Context, draft: Draft) -> Draft:
         # Whoever has deleted it again after an undo meant to, unless the user names that deletion.
         if selection.kind is SelectionKind.DELETION or not record.is_undone:
             contents = _reopen_for_released_volumes(context, record, contents)
-        changes += contents
+        changes += _drop_surviving_claims(context, record, contents)
     # A change that is loaded twice counts once, as selected if either copy is.
     changes.sort(key=lambda change: change.selected)
     changes = list({(change.entry.name, change.entry.place): change for change in changes}.values())
     if not context.options.created:
         changes = _keep_created_objects(changes, selection.records)
     return draft._replace(changes=changes)
+
+
+def _drop_surviving_claims(
+    context: Context, record: DeletionRecord, changes: Sequence[RecordedChange]
+) -> list[RecordedChange]:
+    """Leaves out the record's copies of PVCs that were never deleted.
+
+    The record of a custom resource lists all PVCs that its workloads used.
+    """
+    if record.target.group in BUILT_IN_GROUPS:
+        return list(changes)
+    uids = {volume.uid for volume in record.volumes}
+    saved = [change.entry.place for change in changes if change.is_from_operator]
+    surviving = {
+        place
+        for place, found in try_reading_live_objects(context.cluster, saved).items()
+        if is_alive(found) and get_uid(found.document) in uids
+    }
+    return [
+        change
+        for change in changes
+        if not (change.is_from_operator and change.entry.place in surviving)
+    ]
 
 
 def _reopen_for_released_volumes(

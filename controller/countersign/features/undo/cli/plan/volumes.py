@@ -30,13 +30,25 @@ _CLOCK_SKEW: Final = timedelta(seconds=2)
 def find_retaining_record(
     records: Sequence[DeletionRecord], claim: UndoStep
 ) -> DeletionRecord | None:
-    """The newest record that retains the PVC's old volume."""
+    """The newest record that retains the PVC's old volume.
+
+    Several may list the same PVC, as when two custom resources have mounted it. Then it is the one
+    that is being undone, because freeing a volume through another would count as undoing that too.
+    """
     wanted = (get_volume_name(claim.wanted), claim.place.namespaced_name)
+    by_claim_uid: dict[str, list[DeletionRecord]] = {}
     for record in records:
-        is_listed = any((each.name, each.claim) == wanted for each in record.volumes)
-        if is_listed and not (record.is_unused or record.is_discarded):
+        for listed in record.volumes:
+            is_running = not (record.is_unused or record.is_discarded)
+            if is_running and (listed.name, listed.claim) == wanted:
+                by_claim_uid.setdefault(listed.uid, []).append(record)
+    if not by_claim_uid:
+        return None
+    newest = next(iter(by_claim_uid.values()))
+    for record in newest:
+        if any(record.includes(deletion.entry) for deletion in claim.deletions):
             return record
-    return None
+    return newest[0]
 
 
 def needs_old_volume(step: UndoStep) -> bool:
