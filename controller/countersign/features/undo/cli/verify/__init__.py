@@ -6,7 +6,8 @@ Start with `verdict.py`. A verdict is a list of findings, and the exit status fo
 1. Before the plan is applied, `gaps.py` finds what stays lost even if every step succeeds.
    `deployed.py` does that for what a deleted Flux or Argo CD object had deployed, and `outside.py`
    for the objects of a deleted CRD. `unrecorded.py` checks that the named namespace is recorded.
-   `stuck.py` explains a deletion that finalizers hold.
+   `stuck.py` explains a deletion that finalizers hold, and `empty_disks.py` finds the StatefulSets
+   that return without their PVCs.
 2. Once it is applied, `steps.py` reads the objects back, and `needs.py` checks that what they
    need exists. `restarts.py` finds the pods that may still have the replaced values of a ConfigMap
    or Secret, `outside.py` the restored webhooks without a ready pod, and `others.py` further

@@ -60,9 +60,12 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
     return [
         *_explain_releases(plan, of_releases),
         *_explain_objects(context, plan, others),
-        *_explain_failed_reads(unmet),
-        *_explain_unchecked(unmet),
+        *explain_unknown_needs(unmet),
     ]
+
+
+def explain_unknown_needs(unmet: UnmetNeeds) -> list[UndoFinding]:
+    return [*_explain_failed_reads(unmet), *_explain_unchecked(unmet)]
 
 
 def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding]:

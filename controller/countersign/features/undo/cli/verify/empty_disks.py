@@ -1,0 +1,121 @@
+"""Finds the deleted StatefulSets that return without the PVCs that their pods had.
+
+Kubernetes creates such a PVC again, empty, and the pod gets ready. So nothing else shows the loss.
+A PVC that has a step is not looked at: if that step fails, its workload is held back.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from countersign.cli.printed_commands import format_command
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.absent import UnmetNeeds
+from countersign.features.undo.cli.plan.needs import Need, Relation, get_resulting_object
+from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.plan.step import UndoStep
+from countersign.features.undo.cli.read.claims import get_volume_name, list_ordinals
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Unreadable, is_alive
+from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.verify.needs import explain_unknown_needs
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kinds import CLAIMS
+from countersign.features.undo.history.validation import is_valid_place
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_string,
+    get_uid,
+)
+from countersign.kube.times import parse_optional_time
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 5
+_MAX_REPLICAS: Final = 1000  # Whoever may write a StatefulSet's status can put any number there.
+_BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
+
+
+class _UsedClaim(NamedTuple):
+    place: ObjectLocation
+    template: JsonObject
+    deletion: HistoryEntry
+    """That of the StatefulSet."""
+
+
+def find_empty_stateful_sets(context: Context, plan: Plan) -> list[UndoFinding]:
+    planned = {step.place for step in plan.steps if step.deletions}
+    claims: list[_UsedClaim] = []
+    for step in plan.steps:
+        claims += [claim for claim in _list_used_claims(step) if claim.place not in planned]
+    live = try_reading_live_objects(context.cluster, {claim.place for claim in claims})
+    lost: defaultdict[ObjectLocation, list[str]] = defaultdict(list)
+    unreadable = {}
+    for claim in claims:
+        found = live[claim.place]
+        if isinstance(found, Unreadable):
+            unreadable[Need(claim.place, claim.deletion.place, Relation.PODS)] = found
+        elif not is_alive(found) or _is_empty_successor(claim, found.document, context.records):
+            lost[claim.deletion.place].append(claim.place.namespaced_name)
+    findings = [
+        UndoFinding(
+            plan.names.describe(place),
+            FindingCause.DATA_LOST,
+            f"The replicas of {plan.names.describe(place)} start empty, because the PVCs that they used are gone, and this undo does not restore them: {format_truncated_list(names, _MAX_LISTED)}.",
+            f"Restore that data from your own backups, unless `{format_command('undo')}` lists its disks.",
+            is_failure=True,
+        )
+        for place, names in lost.items()
+    ]
+    return [*findings, *explain_unknown_needs(UnmetNeeds(unreadable=unreadable))]
+
+
+def _list_used_claims(step: UndoStep) -> Iterator[_UsedClaim]:
+    """Yields the PVCs of the pods that a StatefulSet had when it was deleted, if it returns.
+
+    A pod that was not ready counts too, since a database that keeps crashing has data.
+    """
+    is_deleted_set = step.place.qualified_resource == "statefulsets.apps" and step.deletions
+    if not (is_deleted_set and get_resulting_object(step)):
+        return
+    deletion = step.deletions[0]
+    deleted = get_mapping(deletion.body, "object")
+    try:
+        pods = min(get_mapping(deleted, "status").get("replicas", 0), _MAX_REPLICAS)
+        ordinals = list_ordinals(deleted)[:pods]
+    except TypeError:  # The API server stores no such StatefulSet, so it will not restore it.
+        return
+    for template in get_list(deleted, "spec", "volumeClaimTemplates"):
+        for ordinal in ordinals:
+            name = f"{get_name(template)}-{step.place.name}-{ordinal}"
+            place = ObjectLocation("", "v1", CLAIMS, step.place.namespace, name)
+            if is_valid_place(place):
+                yield _UsedClaim(place, template, deletion.entry)
+
+
+def _is_empty_successor(
+    claim: _UsedClaim, live: JsonObject, records: Sequence[DeletionRecord]
+) -> bool:
+    """Whether the live PVC was created after the deletion, and nothing has given it data.
+
+    That is what a second run finds, and it must have the status of the first.
+    """
+    created = parse_optional_time(get_string(live, "metadata", "creationTimestamp"))
+    if created is None or created <= claim.deletion.at:
+        return False
+    source = ("spec", "dataSource", "name")
+    if get_string(live, *source) != get_string(claim.template, *source):
+        return False  # Somebody has restored it from a snapshot.
+    volume = get_volume_name(live)
+    if volume and not get_string(live, "metadata", "annotations", _BOUND_BY_CONTROLLER):
+        return False  # Its creator has chosen the volume, as `undo` does.
+    # The operator may have reserved the volume of an earlier PVC for this name.
+    return not any(
+        (listed.name, listed.claim) == (volume, claim.place.namespaced_name)
+        and listed.uid != get_uid(live)
+        for record in records
+        for listed in record.volumes
+    )
