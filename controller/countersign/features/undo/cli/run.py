@@ -51,6 +51,7 @@ from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.evictions import find_evicted_users
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.deployed import find_undeployed
+from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
 from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
 from countersign.features.undo.cli.verify.judge import forecast, judge, judge_readiness
 from countersign.features.undo.cli.verify.outside import find_lost_objects_of_definitions
@@ -104,6 +105,7 @@ def undo_changes(
     gaps += unrecorded
     gaps += find_successors_without_copies(cluster, selection, plan)
     gaps += find_lost_objects_of_definitions(plan)
+    gaps += find_empty_stateful_sets(context, plan)
     gaps += find_undeployed(context, plan)
     if plan.blockers.held:
         gaps.append(explain_stuck_deletion(context, plan.blockers.held))
