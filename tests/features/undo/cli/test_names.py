@@ -14,7 +14,7 @@ from tests.features.undo.cli._deletions import (
 )
 from tests.features.undo.cli._history import FORBIDDEN, build, locate
 from tests.features.undo.history._recorded import COLLECTOR
-from tests.support.objects import KIRO
+from tests.support.objects import HOUR, KIRO
 
 REQUEST = "delete-deployment-web-0123abcd"
 
@@ -97,6 +97,7 @@ def test_only_the_row_of_the_latest_deletion_has_the_name_that_two_rows_share(
     if is_approved_last:
         assert list_arguments(shop) == ["shop/db", change]
     else:
+        shop.time += HOUR
         delete(shop, create(shop, "db"), "erin")
         assert list_arguments(shop) == ["shop/db", record]
 

@@ -15,17 +15,24 @@ from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.listing.folding import Accident, fold_accidents
 from countersign.features.undo.cli.listing.open_deletions import is_open
+from countersign.features.undo.cli.listing.open_records import (
+    OpenRecord,
+    list_open_records,
+    try_listing_volumes,
+)
+from countersign.features.undo.cli.listing.reactions import fold_reactions
 from countersign.features.undo.cli.listing.releases import list_uninstalled_releases
 from countersign.features.undo.cli.listing.search import find_accidents
+from countersign.features.undo.cli.listing.states import add_states
 from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.read.cascades import (
     format_all_deletions_flags,
+    is_housekeeping,
 )
-from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
-from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import list_retained_volumes, try_reading_live_objects
-from countersign.features.undo.cli.read.presence import select_present
+from countersign.features.undo.cli.read.history_reader import HistoryReader, TolerantHistoryReader
+from countersign.features.undo.cli.read.presence import is_server_error
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -36,10 +43,7 @@ from countersign.features.undo.cli.report.deletions import (
     find_deletion_time,
     print_deletion_list,
 )
-from countersign.features.undo.cli.select.deletions import (
-    list_entries_of_record,
-    select_executed,
-)
+from countersign.features.undo.cli.select.deletions import try_selecting_executed
 from countersign.features.undo.cli.select.name_facts import NameFacts, read_name_facts
 from countersign.features.undo.cli.select.names import (
     DeletionInHistory,
@@ -50,10 +54,10 @@ from countersign.features.undo.cli.select.names import (
     decide_one_of_several_names,
 )
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
-from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
-from countersign.kube.document import JsonObject, get_uid, is_terminating
+from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
 
@@ -67,18 +71,19 @@ def print_restorable_deletions(
     """Raises CountersignError."""
     records, volumes, reader = run_concurrently(
         lambda: list_deletion_records(cluster, terminal),
-        lambda: list_retained_volumes(cluster),
-        lambda: HistoryReader(cluster),
+        lambda: try_listing_volumes(cluster),
+        lambda: TolerantHistoryReader(cluster),
     )
     found = find_accidents(reader, records, sys.maxsize if list_all else _MAX_ACCIDENTS)
     history = found.history
+    executed, failed = try_selecting_executed(cluster, reader, history, records)
+    restorable = list_open_records(reader, found, executed, volumes, failed)
+    found, restorable = fold_reactions(reader, found, restorable, volumes.by_name)
     context = Context(cluster, terminal, UndoOptions(), now, reader, records)
     accidents = fold_accidents(context, found)
-    executed = select_executed(cluster, reader, history, records)
-    restorable = _select_restorable(executed, volumes)
     names = {name for accident in accidents for name in _group_by_name(accident.roots)}
-    for record in restorable:
-        names.update((record.display_name, *record.namespaces))
+    for listed in restorable:
+        names.update((listed.record.display_name, *listed.record.namespaces))
     facts = read_name_facts(
         cluster,
         history,
@@ -87,36 +92,18 @@ def print_restorable_deletions(
         records=records,
         executed=executed,
         approved={},
+        volumes=volumes.by_name,
     )
     rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
-    rows = _add_records(facts, history, rows, restorable, volumes)
-    print_deletion_list(terminal, _mark_terminating(cluster, rows), now, has_more=found.has_more)
-
-
-def _select_restorable(
-    records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
-) -> list[DeletionRecord]:
-    """Leaves out the records that are discarded or undone. `records` has the newest first.
-
-    An undone record stays if one of its volumes is released again, and no newer record lists it.
-    """
-    restorable = []
-    taken: set[str] = set()
-    for record in records:
-        own = {
-            name: volumes[name] for name in record.volume_names if name in volumes.keys() - taken
-        }
-        if not record.is_discarded and (not record.is_undone or record.has_released_volume(own)):
-            restorable.append(record)
-        taken.update(record.volume_names)
-    return restorable
+    rows = _add_records(facts, history, rows, restorable, volumes.by_name)
+    print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=found.has_more)
 
 
 def _add_records(
     facts: NameFacts,
     history: History,
     accidents: Sequence[DeletionRow],
-    records: Sequence[DeletionRecord],
+    records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
     """Returns a row for each accident and each record, the latest first.
@@ -124,7 +111,9 @@ def _add_records(
     A disk that was released in an accident gets no row of its own, since the accident's command
     restores it too.
     """
-    disks = {record.target_uid: record for record in records if not record.scope}
+    disks = {
+        listed.record.target_uid: listed.record for listed in records if not listed.record.scope
+    }
     rows = []
     covered: set[str] = set()
     for row in accidents:
@@ -133,9 +122,9 @@ def _add_records(
         released = [volume for record in own for volume in record.volumes]
         until = min([row.until, *(record.until for record in own)])
         rows.append(row._replace(volumes=released, until=until))
-    left = [record for record in records if record.name not in covered]
+    left = [listed for listed in records if listed.record.name not in covered]
     record_rows = _build_record_rows(facts, history, left, volumes)
-    # An operator's clean-up after an approved deletion may be restored by the same command.
+    # Somebody else may have deleted the target of an approval.
     commands = {row.arguments for row in record_rows}
     rows = [row for row in rows if row.arguments not in commands]
     return sorted([*rows, *record_rows], key=lambda row: row.at, reverse=True)
@@ -160,32 +149,13 @@ def _build_accident_row(
         until=min(root.until for root in roots),
         arguments=_format_arguments(facts, accident.roots),
         deletions=deletions,
+        place=main.place,
     )
 
 
 def _rank_as_subject(facts: NameFacts, root: HistoryEntry) -> tuple[bool, int]:
     is_holder = root.place.qualified_resource in ("namespaces", DEFINITIONS)
     return is_holder, len(facts.cascades.expand([root]))
-
-
-def _mark_terminating(cluster: KubectlClient, rows: Sequence[DeletionRow]) -> list[DeletionRow]:
-    places = [place for row in rows for place in _list_maybe_terminating(row.deletions)]
-    live = select_present(try_reading_live_objects(cluster, places))
-    uids = {get_uid(document) for document in live.values() if is_terminating(document)}
-    return [
-        row._replace(is_terminating=any(entry.uid in uids for entry in row.deletions))
-        for row in rows
-    ]
-
-
-def _list_maybe_terminating(deletions: Sequence[HistoryEntry]) -> list[ObjectLocation]:
-    """A namespace terminates as long as any object in it, so it stands for those."""
-    uids = {entry.uid for entry in deletions}
-    return [
-        entry.place
-        for entry in deletions
-        if not (entry.place.namespace and entry.namespace_uid in uids)
-    ]
 
 
 def _count_other_objects(
@@ -221,8 +191,11 @@ def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[History
     """Whether a name with this meaning selects all the `roots`, and not a later deletion."""
     match meaning:
         case DeletionInHistory(causes=causes):
-            is_latest = causes[0] in facts.cascades.expand(roots)
-            return is_latest and set(facts.cascades.expand(causes)).issuperset(roots)
+            own = set(facts.cascades.expand(roots))
+            for cause in causes:  # The name would fail over another row's object.
+                if cause not in own and is_server_error(facts.live.get(cause.place)):
+                    return False
+            return causes[0] in own and set(facts.cascades.expand(causes)).issuperset(roots)
         case _:
             targets = {record.target_uid for record in _list_meant_records(meaning)}
             return targets.issuperset(root.uid for root in roots)
@@ -271,38 +244,68 @@ def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
 def _build_record_rows(
     facts: NameFacts,
     history: History,
-    records: Sequence[DeletionRecord],
+    records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """Returns the rows of the deletion records.
-
-    A row's command has the target's name if that selects the record, and otherwise the record's own
-    name. So of several disks with one PVC name, only the newest shows that name.
-    """
+    """Of several disks with one PVC name, only the newest has that name in its command."""
     rows = []
     taken = set()
-    for record in records:
-        name = record.display_name
-        if name in taken or not _means_record(facts, decide_name(facts, name), record):
-            name = record.name
-        taken.add(name)
-        entries = [] if history.denial else list_entries_of_record(history, record)
-        deleted_at = find_deletion_time(record, entries, volumes)
+    for listed in records:
+        record = listed.record
+        arguments = _format_record_arguments(facts, history, listed)
+        if arguments in taken:
+            arguments = record.name
+        taken.add(arguments)
+        deleted_at = find_deletion_time(record, listed.deletions, volumes)
+        users = ["" if record.requester == UNKNOWN_REQUESTER else record.requester]
+        users += [root.username for root in listed.reactions]
         rows.append(
             DeletionRow(
                 at=deleted_at or record.approved,
                 is_time_exact=deleted_at is not None,
-                users=["" if record.requester == UNKNOWN_REQUESTER else record.requester],
+                users=list(dict.fromkeys(users)),
                 subject=_describe_object(record.target),
-                other_objects=_count_other_objects(history, entries, record.target),
-                volumes=record.volumes,
+                other_objects=_count_other_objects(history, listed.deletions, record.target),
+                volumes=listed.volumes,
                 until=record.until,
-                arguments=shlex.quote(name),
-                deletions=entries,
+                arguments=arguments,
+                deletions=listed.deletions,
+                place=record.target,
                 approvers=record.signers,
+                is_partly_restored=listed.is_partly_restored,
+                unknown=listed.unknown,
             )
         )
-    return _merge_disks_of_namespaces(facts, records, rows)
+    return _merge_disks_of_namespaces(facts, [listed.record for listed in records], rows)
+
+
+def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRecord) -> str:
+    """Returns the arguments that select a record's deletion, and the operator's reactions to it."""
+    record = listed.record
+    meaning = decide_name(facts, record.display_name)
+    if listed.target and listed.reactions:
+        roots = [listed.target, *listed.reactions]
+        if _means_deletions(facts, meaning, roots):
+            return shlex.quote(record.display_name)
+        if not listed.is_enough:
+            if _has_later_deletions(history, listed.target, listed.deletions):
+                return shlex.join(root.name for root in roots)
+            return format_all_deletions_flags(roots)
+    return shlex.quote(
+        record.display_name if _means_record(facts, meaning, record) else record.name
+    )
+
+
+def _has_later_deletions(
+    history: History, first: HistoryEntry, own: Sequence[HistoryEntry]
+) -> bool:
+    """Whether `--all-deletions` would select more than `own`. `--since` has whole seconds."""
+    uids = {entry.uid for entry in own}
+    scope = build_scope([first.place.namespace])._replace(since=first.at.replace(microsecond=0))
+    return any(
+        entry.operation == DELETE and entry.uid not in uids and not is_housekeeping(entry)
+        for entry in history.list_entries(scope)
+    )
 
 
 def _merge_disks_of_namespaces(

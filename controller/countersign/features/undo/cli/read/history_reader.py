@@ -239,6 +239,27 @@ class HistoryReader:
         return list_all_pages(self.cluster, f"{self.store.root}/{resource}", selector)
 
 
+class TolerantHistoryReader(HistoryReader):
+    """For the list, which writes nothing: a sealed body that a server's error hides counts as lost."""
+
+    def __init__(self, cluster: KubectlClient) -> None:
+        super().__init__(cluster)
+        self.unread: set[str] = set()
+        """The names of those entries."""
+
+    def _read_sealed_bodies(self, entries: Sequence[HistoryEntry]) -> None:
+        try:
+            if not self.unread:  # Otherwise each row would wait for the same failure.
+                super()._read_sealed_bodies(entries)
+                return
+        except KubectlError as error:
+            if error.is_forbidden:
+                raise
+        for entry in entries:
+            if entry.sealed and entry.name not in self._sealed_bodies:
+                self.unread.add(entry.name)
+
+
 def _build_selectors(scope: HistoryScope) -> list[str]:
     formats = FORMAT if scope.is_ordinary else f"{FORMAT},{ALWAYS}"
     common = f"{LABEL_HISTORY} in ({formats})"

@@ -6,6 +6,8 @@ create its objects with a person's permissions.
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache, partial
+from itertools import chain
+from typing import NamedTuple
 
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
@@ -73,25 +75,52 @@ def read_volumes_of(
     return read_volumes(cluster, (name for each in records for name in each.volume_names))
 
 
-def read_targets(cluster: KubectlClient, records: Iterable[DeletionRecord]) -> list[JsonObject]:
+class FailedRead(NamedTuple):
+    """A read without which the state of a record's deletion is unknown."""
+
+    subject: str
+    """What was to be read. It is empty for the record's target."""
+    error: KubectlError
+
+    def check(self, record: DeletionRecord) -> None:
+        """Raises the error, unless the target is a custom resource that the user may not read.
+
+        So somebody with the role `countersign-undo` can restore the PVCs of such a target.
+        """
+        is_custom = not self.subject and is_custom_resource_group(record.target.group)
+        if not (is_custom and self.error.is_forbidden):
+            raise self.error
+
+
+def read_targets(cluster: KubectlClient, records: Sequence[DeletionRecord]) -> list[JsonObject]:
     """The objects that have the targets' names, except custom resources that the user may not read.
 
-    So somebody with the role `countersign-undo` can restore the PVCs of such a target. Never
-    conclude from the result that something may be deleted. Raises KubectlError.
+    Never conclude from the result that something may be deleted. Raises KubectlError.
     """
-    names: dict[ObjectLocation, list[str]] = {}
+    targets, failed = try_reading_targets(cluster, records)
     for record in records:
-        names.setdefault(record.target._replace(name=""), []).append(record.target.name)
+        if record.name in failed:
+            failed[record.name].check(record)
+    return targets
+
+
+def try_reading_targets(
+    cluster: KubectlClient, records: Iterable[DeletionRecord]
+) -> tuple[list[JsonObject], dict[str, FailedRead]]:
+    """Returns the objects that have the targets' names, and the failed reads by record name."""
+    by_kind: dict[ObjectLocation, list[DeletionRecord]] = {}
+    for record in records:
+        by_kind.setdefault(record.target._replace(name=""), []).append(record)
+    failed = {}
 
     def read(kind: ObjectLocation) -> Sequence[JsonObject]:
+        names = [record.target.name for record in by_kind[kind]]
         try:
-            return get_existing_objects(
-                cluster, kind.qualified_resource, names[kind], kind.namespace
-            )
+            return get_existing_objects(cluster, kind.qualified_resource, names, kind.namespace)
         except KubectlError as error:
-            if error.is_forbidden and is_custom_resource_group(kind.group):
-                return ()
-            raise
+            for record in by_kind[kind]:
+                failed[record.name] = FailedRead("", error)
+            return ()
 
-    found = run_concurrently(*(partial(read, kind) for kind in names))
-    return [each for some in found for each in some]
+    found = run_concurrently(*(partial(read, kind) for kind in by_kind))
+    return list(chain.from_iterable(found)), failed

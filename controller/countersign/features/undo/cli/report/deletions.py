@@ -10,7 +10,7 @@ from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume
-from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.kube.document import JsonObject
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
@@ -18,6 +18,14 @@ from countersign.presentation.recoverability import format_size
 from countersign.presentation.text import format_count
 
 _MAX_USERS: Final = 2
+
+
+class Unknown(NamedTuple):
+    """What could not be read for a row, whose deletion may therefore need no undo."""
+
+    subject: str
+    """It is empty for the object that stands for the row."""
+    is_denied: bool
 
 
 class DeletionRow(NamedTuple):
@@ -35,8 +43,12 @@ class DeletionRow(NamedTuple):
     arguments: str
     """With these, `undo` selects it."""
     deletions: Sequence[HistoryEntry]
+    place: ObjectLocation
+    """That of the subject."""
     approvers: Sequence[str] = ()
     is_terminating: bool = False
+    is_partly_restored: bool = False
+    unknown: Unknown | None = None
 
 
 def print_deletion_list(
@@ -82,6 +94,11 @@ def _describe_loss(row: DeletionRow) -> str:
         loss += f" with {' and '.join(parts)}"
     if row.is_terminating:
         loss += " (still terminating)"
+    if row.is_partly_restored:
+        loss += " (partly restored)"
+    if row.unknown:
+        reader = "you may not" if row.unknown.is_denied else "undo cannot"
+        loss += f" (state unknown: {reader} read {row.unknown.subject or 'it'})"
     return loss
 
 

@@ -3,10 +3,10 @@
 The functions raise CountersignError.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from countersign.api.deletion_triggers import MEMBERS
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.history import (
     History,
     HistoryScope,
@@ -17,15 +17,16 @@ from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import is_alive
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
+    FailedRead,
     RecordKind,
-    read_targets,
     read_volumes_of,
+    try_reading_targets,
 )
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS, would_creation_start_backup_or_job
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
-from countersign.kube.document import get_mapping, get_uid, is_terminating
+from countersign.kube.document import JsonObject, get_mapping, get_uid, is_terminating
 from countersign.kube.times import format_time
 
 
@@ -120,26 +121,51 @@ def select_executed(
     history: History,
     records: Sequence[DeletionRecord],
 ) -> list[DeletionRecord]:
-    """Leaves out the records of deletions that were allowed, but never made.
+    """Like `try_selecting_executed`, but it raises the error of a failed read."""
+    executed, failed = try_selecting_executed(cluster, reader, history, records)
+    for record in executed:
+        if record.name in failed:
+            failed[record.name].check(record)
+    return executed
+
+
+def try_selecting_executed(
+    cluster: KubectlClient,
+    reader: HistoryReader,
+    history: History,
+    records: Sequence[DeletionRecord],
+) -> tuple[list[DeletionRecord], dict[str, FailedRead]]:
+    """Leaves out the records of deletions that were allowed, but are known never to have been made.
 
     An approved deletion of a namespace also allows deleting its objects one by one, so it counts as
     executed once one of them is gone. The history must cover the namespaces that are targets.
+    Also returns the failed reads by the names of their records.
     """
     allowed = [record for record in records if record.kind is not RecordKind.RELEASED]
-    targets = read_targets(cluster, allowed)
+    targets, failed = try_reading_targets(cluster, allowed)
     alive = {get_uid(target) for target in targets if not is_terminating(target)}
     doubtful = [record for record in allowed if record.target_uid in alive or record.is_unused]
-    volumes = read_volumes_of(cluster, doubtful)
+    volumes: Mapping[str, JsonObject] = {}
+    try:
+        volumes = read_volumes_of(cluster, doubtful)
+    except KubectlError as error:
+        for record in doubtful:
+            if record.volumes:
+                failed[record.name] = FailedRead("its volumes", error)
     never_made = set()
     for record in doubtful:
-        if record.has_released_volume(volumes):
+        if record.name in failed or record.has_released_volume(volumes):
             continue
         if record.is_namespace:
-            changes = load_changes_of_record(reader, history, record)
+            try:
+                changes = load_changes_of_record(reader, history, record)
+            except KubectlError as error:
+                failed[record.name] = FailedRead("its copies", error)
+                continue
             if _has_removed_any_object(cluster, changes):
                 continue
         never_made.add(record.name)
-    return [record for record in records if record.name not in never_made]
+    return [record for record in records if record.name not in never_made], failed
 
 
 def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedChange]) -> bool:

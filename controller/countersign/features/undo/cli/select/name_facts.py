@@ -2,9 +2,11 @@
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import NamedTuple
 
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.read.cascades import list_namesakes
 from countersign.features.undo.cli.read.change_requests import read_requested_deletion
 from countersign.features.undo.cli.read.history import (
     History,
@@ -12,12 +14,13 @@ from countersign.features.undo.cli.read.history import (
 )
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import read_live_objects
-from countersign.features.undo.cli.read.presence import LiveObjects
-from countersign.features.undo.cli.read.records import DeletionRecord, read_volumes_of
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import LiveObjects, is_alive, is_server_error
+from countersign.features.undo.cli.read.records import DeletionRecord, FailedRead, read_volumes_of
 from countersign.features.undo.cli.select.disks import Disk, is_name_of_disks, list_disks
 from countersign.features.undo.history.cascades import Cascades
-from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.entry import DELETE, UPDATE, HistoryEntry, ObjectLocation
+from countersign.kube.document import JsonObject, get_uid
 
 
 class NameFacts(NamedTuple):
@@ -39,6 +42,8 @@ class NameFacts(NamedTuple):
     """The retained disks by the names of their volumes, PVCs, namespaces and records."""
     approved: Mapping[str, HistoryEntry]
     """For the name of a change request that has no record, the deletion that it has allowed."""
+    failed: Mapping[str, FailedRead] = MappingProxyType({})
+    """By their names, the records that count as `executed` only because a read has failed."""
 
 
 def read_name_facts(
@@ -50,18 +55,25 @@ def read_name_facts(
     records: Sequence[DeletionRecord],
     executed: Sequence[DeletionRecord],
     approved: Mapping[str, HistoryEntry],
+    failed: Mapping[str, FailedRead] = MappingProxyType({}),
+    volumes: Mapping[str, JsonObject] | None = None,
 ) -> NameFacts:
-    """Completes the facts about `wanted.names`. The caller knows the others already."""
+    """Completes the facts about `wanted.names`. The caller knows the others already.
+
+    An object that cannot be read counts as deleted. So act on a name only after `check_reads`.
+    """
     entries = _match_names(history, records, wanted)
     deleted: set[ObjectLocation] = set()
     for matching in entries.values():
         deleted.update(entry.place for entry in matching if entry.operation == DELETE)
-    live = read_live_objects(cluster, deleted)
+    live = try_reading_live_objects(cluster, deleted)
     related = _index_records(records)
     disks = []
     for name in map(wanted.qualify, wanted.names):
         if is_name_of_disks(related.get(name, ()), name):
-            disks = list_disks(records, read_volumes_of(cluster, records))
+            if volumes is None:
+                volumes = read_volumes_of(cluster, records)
+            disks = list_disks(records, volumes)
             break
     return NameFacts(
         entries=entries,
@@ -73,7 +85,43 @@ def read_name_facts(
         executed=frozenset(record.name for record in executed),
         disks=_index_disks(disks),
         approved=approved,
+        failed=failed,
     )
+
+
+def list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
+    """Returns the deletions of objects with this name, the oldest first.
+
+    It leaves out the requests that deleted nothing, as when another webhook denied them.
+    """
+    deletions = []
+    for entry in facts.entries[name]:
+        if facts.cascades.deletions.get(entry.uid) != entry:
+            continue
+        live = facts.live[entry.place]
+        has_survived = is_alive(live) and get_uid(live.document) == entry.uid
+        if not has_survived:
+            deletions.append(entry)
+    return deletions
+
+
+def check_reads(facts: NameFacts, name: str) -> None:
+    """Raises KubectlError if a server's error hides an object of the name's latest deletion.
+
+    That request may have deleted nothing, and the name would then mean something else. No name
+    means an earlier deletion, or one that an update has followed, so those need not be readable.
+    """
+    deletions = list_executed_deletions(facts, name)
+    if not deletions:
+        return
+    for entry in facts.entries[name]:
+        is_update = entry.operation == UPDATE and entry.place.namespace and not entry.undo_run
+        if is_update and entry.at > deletions[-1].at:
+            return
+    for entry in list_namesakes(deletions[-1], deletions):
+        found = facts.live[entry.place]
+        if is_server_error(found):
+            raise KubectlError(f"Cannot read {entry.place.display_name}: {found.error}")
 
 
 def _index_records(records: Sequence[DeletionRecord]) -> dict[str, list[DeletionRecord]]:

@@ -1,0 +1,134 @@
+"""Finds the deletion records of which something is left to restore.
+
+The operator marks a record as undone once its volumes are bound again, which is before the other
+objects return. So only the history's marks show whether a run has restored those.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.listing.open_deletions import is_open, select_unrestored
+from countersign.features.undo.cli.listing.search import FoundAccidents
+from countersign.features.undo.cli.read.cascades import is_housekeeping
+from countersign.features.undo.cli.read.claims import is_bound
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.live import list_retained_volumes
+from countersign.features.undo.cli.read.records import DeletionRecord, FailedRead, RecordedVolume
+from countersign.features.undo.cli.report.deletions import Unknown
+from countersign.features.undo.cli.select.deletions import list_entries_of_record
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.kinds import is_custom_resource_group
+from countersign.kube.document import JsonObject
+
+
+class RetainedVolumes(NamedTuple):
+    by_name: Mapping[str, JsonObject]
+    error: KubectlError | None = None
+
+
+class OpenRecord(NamedTuple):
+    record: DeletionRecord
+    target: HistoryEntry | None
+    """The deletion of the record's target, if the history has it."""
+    deletions: Sequence[HistoryEntry]
+    """All that its row stands for."""
+    volumes: Sequence[RecordedVolume]
+    is_partly_restored: bool
+    unknown: Unknown | None
+
+    # reactions.py sets the following fields.
+    reactions: Sequence[HistoryEntry] = ()
+    """What an operator deleted because of this deletion, the oldest first."""
+    is_enough: bool = True
+    """Whether selecting the record also restores all its reactions."""
+
+
+def try_listing_volumes(cluster: KubectlClient) -> RetainedVolumes:
+    try:
+        return RetainedVolumes(list_retained_volumes(cluster))
+    except KubectlError as error:
+        return RetainedVolumes({}, error)
+
+
+def list_open_records(
+    reader: HistoryReader,
+    found: FoundAccidents,
+    records: Sequence[DeletionRecord],
+    volumes: RetainedVolumes,
+    failed: Mapping[str, FailedRead],
+) -> list[OpenRecord]:
+    """Leaves out the records that are discarded or restored. `records` has the newest first.
+
+    Once a run has begun, a record stays for each copy that no run has restored. It also stays if
+    one of its volumes is released, and no newer record lists it.
+    """
+    latest = {entry.place.key: entry.uid for entry in found.cascades.deletions.values()}
+    described = []
+    taken: set[str] = set()
+    unmarked: dict[str, list[HistoryEntry]] = {}
+    for record in records:
+        own = [name for name in record.volume_names if name not in taken]
+        taken.update(own)
+        if record.is_discarded:
+            continue
+        listed = _describe_record(found, record, volumes, failed.get(record.name))
+        described.append(listed)
+        retained = {name: volumes.by_name[name] for name in own if name in volumes.by_name}
+        may_have_disk = record.has_released_volume(retained) or (own and volumes.error)
+        if _has_begun(found.history, record, listed.target) and not may_have_disk:
+            unmarked[record.name] = _list_unmarked(found.history, listed, latest)
+    copies = {entry: [entry] for entries in unmarked.values() for entry in entries}
+    left = set(select_unrestored(reader, found.history, copies))
+    open_records = []
+    for listed in described:
+        if listed.record.name not in unmarked:
+            open_records.append(listed)
+        elif not left.isdisjoint(unmarked[listed.record.name]):
+            open_records.append(listed._replace(is_partly_restored=True))
+    return open_records
+
+
+def _describe_record(
+    found: FoundAccidents,
+    record: DeletionRecord,
+    volumes: RetainedVolumes,
+    failure: FailedRead | None,
+) -> OpenRecord:
+    entries = [] if found.history.denial else list_entries_of_record(found.history, record)
+    attempts = [entry for entry in entries if entry.uid == record.target_uid]
+    target = max(attempts, key=lambda entry: entry.at, default=None)
+    effects = [entry for entry in found.cascades.expand(entries) if entry.always]
+    if record.volumes and volumes.error:
+        failure = failure or FailedRead("its volumes", volumes.error)
+    unknown = Unknown(failure.subject, failure.error.is_forbidden) if failure else None
+    lost = record.volumes
+    # The record of a custom resource also lists the PVCs that its operator may leave alone.
+    if is_custom_resource_group(record.target.group):
+        lost = [volume for volume in lost if not is_bound(volumes.by_name.get(volume.name))]
+    deletions = [*entries, *effects]
+    return OpenRecord(record, target, deletions, lost, is_partly_restored=False, unknown=unknown)
+
+
+def _has_begun(history: History, record: DeletionRecord, target: HistoryEntry | None) -> bool:
+    return record.is_undone or (target is not None and target.name in history.undone)
+
+
+def _list_unmarked(
+    history: History, listed: OpenRecord, latest: Mapping[str, str]
+) -> list[HistoryEntry]:
+    """Returns the last restorable copy of each object that no run has marked as restored.
+
+    `latest` has the UID of the last deleted object of each name. Once the target is back, what was
+    deleted again belongs to that later deletion.
+    """
+    restored = {entry.place.key for entry in listed.deletions if entry.name in history.undone}
+    copies = {}
+    for entry in sorted(listed.deletions, key=lambda entry: entry.at):
+        key = entry.place.key
+        if key in restored or entry.lost or is_housekeeping(entry) or not is_open(history, entry):
+            continue
+        if listed.record.target.key not in restored or latest.get(key, entry.uid) == entry.uid:
+            copies[key] = entry
+    return list(copies.values())

@@ -1,0 +1,152 @@
+"""Moves what an operator has deleted because of an approved deletion into that deletion's row.
+
+Such a *reaction* has no ownerReferences that lead to the approved deletion. For a PVC, the deletion
+record or a deleted workload shows that it belongs there. For all else only the times do, as after a
+person's deletion (accidents.py).
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+
+from countersign.features.undo.cli.listing.open_records import OpenRecord
+from countersign.features.undo.cli.listing.search import FoundAccidents
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.volumes import find_claims_deleted_with
+from countersign.features.undo.cli.read.cascades import is_by_controller
+from countersign.features.undo.cli.read.claims import may_use_claim
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.presence import Absent
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.history.cascades import LONGEST_PRUNE
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.document import JsonObject
+
+
+def fold_reactions(
+    reader: HistoryReader,
+    found: FoundAccidents,
+    records: Sequence[OpenRecord],
+    volumes: Mapping[str, JsonObject],
+) -> tuple[FoundAccidents, list[OpenRecord]]:
+    """Returns the accidents and the records that still need rows. `records` has the newest first."""
+    released: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
+    approved: defaultdict[str, dict[HistoryEntry, str]] = defaultdict(dict)
+    for listed in records:
+        record = listed.record
+        if record.kind is RecordKind.RELEASED:
+            released[record.target.namespace].append(record)
+        elif listed.target and record.target.namespace:
+            approved[record.target.namespace][listed.target] = record.name
+    uncaused = set(found.cascades.roots)
+    holders = {}  # For the UID of an object, the name of the newest record that restores it.
+    for listed in reversed(records):
+        if listed.record.scope:
+            disks = [disk for name in listed.record.namespaces for disk in released[name]]
+            for uid in _list_claims(reader, found, listed, disks, volumes):
+                entry = found.cascades.deletions.get(uid)
+                if entry is None or (entry in uncaused and _may_be_reaction(entry, listed.record)):
+                    holders[uid] = listed.record.name
+            holders.update((entry.uid, listed.record.name) for entry in listed.deletions)
+    reactions: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    accidents = []
+    for roots in found.accidents:
+        causes = _find_causes(roots, approved[roots[0].place.namespace], holders)
+        for root, name in causes.items():
+            reactions[name].append(root)
+        if rest := [root for root in roots if root not in causes]:
+            accidents.append(rest)
+    return found._replace(accidents=accidents), _add_to_records(found, records, reactions, holders)
+
+
+def _list_claims(
+    reader: HistoryReader,
+    found: FoundAccidents,
+    listed: OpenRecord,
+    disks: Sequence[DeletionRecord],
+    volumes: Mapping[str, JsonObject],
+) -> set[str]:
+    """Returns the UIDs of the PVCs that the record lists, or that its plan takes from the `disks`."""
+    uids = {volume.uid for volume in listed.record.volumes}
+    # No copy of these is sealed, so loading them sends no request.
+    workloads = [entry for entry in listed.deletions if disks and entry.place.group == "apps"]
+    changes = reader.load_changes(found.history, workloads, workloads)
+    steps = plan_undo(changes, {entry.place: Absent() for entry in workloads})
+    used = [
+        disk for disk in disks if any(may_use_claim(step.wanted, disk.target) for step in steps)
+    ]
+    names = {claim.entry.name for claim in find_claims_deleted_with(steps, used, volumes)}
+    return uids.union(disk.target_uid for disk in used if disk.name in names)
+
+
+def _may_be_reaction(claim: HistoryEntry, record: DeletionRecord) -> bool:
+    """An operator may be days late, but what it deletes after an undo has another cause."""
+    return is_by_controller(claim) and (record.undone_at is None or claim.at < record.undone_at)
+
+
+def _find_causes(
+    roots: Sequence[HistoryEntry], approved: Mapping[HistoryEntry, str], holders: Mapping[str, str]
+) -> dict[HistoryEntry, str]:
+    """Returns those roots of one accident that are reactions, each with the name of its record.
+
+    `approved` has the deletions of the targets in that namespace, with the names of their records.
+    """
+    causes = {}
+    last_event = {target: target.at for target in approved}
+    names = {(root.username, root.place.name) for root in roots}
+    for root in reversed(roots):
+        candidates = [
+            target
+            for target in last_event
+            if target.at <= root.at <= last_event[target] + LONGEST_PRUNE
+            and root.username != target.username
+            and (is_by_controller(root) or (root.username, target.place.name) in names)
+        ]
+        if root.uid in holders:
+            causes[root] = holders[root.uid]
+        elif candidates:
+            # An operator names an object's parts after it.
+            cause = max(candidates, key=lambda target: (_is_part_of(root, target), target.at))
+            causes[root] = approved[cause]
+            last_event[cause] = root.at
+        elif not is_by_controller(root):  # What follows is a reaction to this deletion instead.
+            last_event = {target: at for target, at in last_event.items() if target.at > root.at}
+    return causes
+
+
+def _is_part_of(entry: HistoryEntry, target: HistoryEntry) -> bool:
+    return f"-{target.place.name}-" in f"-{entry.place.name}-"
+
+
+def _add_to_records(
+    found: FoundAccidents,
+    records: Sequence[OpenRecord],
+    reactions: Mapping[str, Sequence[HistoryEntry]],
+    holders: Mapping[str, str],
+) -> list[OpenRecord]:
+    """A released disk that returns with an approved deletion gets no row of its own."""
+    restored_by = dict(holders)
+    for name, roots in reactions.items():
+        restored_by.update((entry.uid, name) for entry in found.cascades.expand(roots))
+    disks: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
+    left = []
+    for listed in records:
+        record = listed.record
+        if record.kind is RecordKind.RELEASED and record.target_uid in restored_by:
+            disks[restored_by[record.target_uid]].append(record)
+        else:
+            left.append(listed)
+    extended = []
+    for listed in left:
+        name = listed.record.name
+        roots = sorted(reactions.get(name, ()), key=lambda root: root.at)
+        volumes = {volume.name: volume for disk in disks[name] for volume in disk.volumes}
+        volumes.update((volume.name, volume) for volume in listed.volumes)
+        extended.append(
+            listed._replace(
+                deletions=[*listed.deletions, *found.cascades.expand(roots)],
+                volumes=list(volumes.values()),
+                reactions=roots,
+                is_enough=all(root.uid in holders for root in roots),
+            )
+        )
+    return extended

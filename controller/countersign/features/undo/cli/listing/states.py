@@ -1,0 +1,49 @@
+"""Reads the objects of all rows at once, to say which are still terminating, and which unknown."""
+
+from collections.abc import Sequence
+
+from countersign.features.undo.cli.listing.open_deletions import is_open
+from countersign.features.undo.cli.read.cascades import is_housekeeping
+from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history_reader import TolerantHistoryReader
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import LiveObjects, Unreadable, select_present
+from countersign.features.undo.cli.report.deletions import DeletionRow, Unknown
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.document import get_uid, is_terminating
+
+
+def add_states(
+    reader: TolerantHistoryReader, history: History, rows: Sequence[DeletionRow]
+) -> list[DeletionRow]:
+    places = [entry.place for row in rows for entry in _list_outermost(row.deletions)]
+    live = try_reading_live_objects(reader.cluster, places)
+    uids = {get_uid(found) for found in select_present(live).values() if is_terminating(found)}
+    marked = []
+    for row in rows:
+        unknown = row.unknown or _find_unreadable(history, row, live)
+        if not unknown and any(entry.name in reader.unread for entry in row.deletions):
+            unknown = Unknown("its copies", is_denied=False)
+        is_ending = any(entry.uid in uids for entry in row.deletions)
+        marked.append(row._replace(is_terminating=is_ending, unknown=unknown))
+    return marked
+
+
+def _list_outermost(deletions: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    """A namespace terminates as long as any object in it, so it stands for those."""
+    uids = {entry.uid for entry in deletions}
+    return [
+        entry for entry in deletions if not (entry.place.namespace and entry.namespace_uid in uids)
+    ]
+
+
+def _find_unreadable(history: History, row: DeletionRow, live: LiveObjects) -> Unknown | None:
+    """Of the objects that are left to restore, it prefers the row's subject."""
+    unknown = None
+    for entry in _list_outermost(row.deletions):
+        found = live[entry.place]
+        if isinstance(found, Unreadable) and is_open(history, entry) and not is_housekeeping(entry):
+            if entry.place.key == row.place.key:
+                return Unknown("", found.is_denied)
+            unknown = unknown or Unknown(entry.place.display_name, found.is_denied)
+    return unknown

@@ -1,0 +1,204 @@
+"""The row of an approved deletion: what shares it, and how long it stays in the list."""
+
+import base64
+import gzip
+import json
+import shlex
+
+import pytest
+
+from countersign.kube.document import get_uid
+from countersign.kube.times import render_time
+from tests.features.undo.cli._deletions import create, delete, list_deletions, list_rows
+from tests.features.undo.cli._history import FORBIDDEN, build
+from tests.features.undo.cli._retained import HOME, LABEL_RETAINED, UNDONE
+from tests.features.undo.cli.test_accidents import MINUTE, OPERATOR, run_printed
+from tests.features.undo.cli.test_working_application import build_claim, owned_by, retain
+from tests.features.undo.history._recorded import COLLECTOR
+from tests.support.objects import HOUR
+
+CLAIM = "data-db-0"
+
+
+def delete_database(shop, *parts, name="db"):
+    """An agent deletes a Ledger with approval, and Kubernetes its StatefulSet and other `parts`."""
+    ledger = create(shop, name, "Ledger")
+    spec = {"replicas": 0, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    owned = [
+        shop.create(part | {"metadata": part["metadata"] | owned_by(ledger)})
+        for part in (build("StatefulSet", name, spec=spec), *parts)
+    ]
+    record = shop.approve_deletion(ledger)
+    shop.delete(ledger)
+    for part in owned:
+        shop.record("DELETE", part, {}, COLLECTOR, owners=(get_uid(ledger),))
+        shop.delete(part, by="")
+    return record
+
+
+def delete_claim(shop, name=CLAIM, by=OPERATOR, *, listed_by=""):
+    """Its disk has a record of its own, unless the record `listed_by` lists it."""
+    if by:
+        claim = build_claim(name, f"old-{name}", uid=name)
+        shop.record("DELETE", claim, {}, by, always=True)
+    retain(shop, name)
+    if not listed_by:
+        return
+    own = shop.objects.pop(("configmaps", HOME, f"released-{name}"))
+    [volume] = json.loads(own["data"]["record"])["volumes"]
+    record = shop.objects["configmaps", HOME, listed_by]
+    stored = json.loads(record["data"]["record"]) | {"volumes": [volume | {"uid": name}]}
+    record["data"]["record"] = json.dumps(stored)
+    packed = gzip.compress(json.dumps([build_claim(name, f"old-{name}")]).encode())
+    record["binaryData"] = {"objects.json.gz": base64.b64encode(packed).decode()}
+    disk = shop.objects["persistentvolumes", "", f"old-{name}"]
+    disk["metadata"]["annotations"] = {LABEL_RETAINED: listed_by}
+
+
+def mark_records(shop):
+    """As the operator does once the volumes are bound, whatever becomes of the other objects."""
+    for (_, namespace, _), record in shop.objects.items():
+        if namespace == HOME and "kube-countersign.dev/undo" in record["metadata"]["annotations"]:
+            record["metadata"]["annotations"][UNDONE] = render_time(shop.time)
+
+
+def run_row(shop, row):
+    if row.startswith("change-"):
+        return shop.undo(*shlex.split(row), privileged=True)
+    return run_printed(shop, row)
+
+
+def list_objects(shop):
+    return sorted(f"{key[0]}/{key[2]}" for key in shop.objects if key[1] == "shop")
+
+
+# --- what an operator deletes because of it ---
+
+
+@pytest.mark.parametrize("is_listed", [True, False])
+@pytest.mark.parametrize(
+    ("by", "delay"), [(OPERATOR, MINUTE), (OPERATOR, 3 * HOUR), ("", MINUTE)], ids=str
+)
+def test_disk_shares_the_row_whose_command_restores_it(shop, by, delay, is_listed):
+    record = delete_database(shop)
+    shop.time += delay
+    delete_claim(shop, by=by, listed_by=record if is_listed else "")
+    delete(shop, create(shop, "leaked"), "erin")
+    assert list_rows(shop) == ["shop/leaked", "shop/db"]
+    assert "1 volume" in shop.shown
+    assert run_row(shop, "shop/db") == 0
+    assert shop.get_bound_pvcs() == {CLAIM: f"old-{CLAIM}"}
+    mark_records(shop)
+    assert list_rows(shop) == ["shop/leaked"]
+
+
+@pytest.mark.parametrize(("name", "by"), [("other", ""), (CLAIM, "erin")])
+def test_disk_that_it_never_used_or_that_a_person_deleted_keeps_its_row(shop, name, by):
+    delete_database(shop)
+    delete_claim(shop, name, by)
+    assert sorted(list_rows(shop)) == sorted([f"shop/{name}", "shop/db"])
+
+
+def test_row_does_not_count_a_listed_disk_that_has_survived(shop):
+    delete_claim(shop, by="", listed_by=delete_database(shop))
+    shop.objects["persistentvolumes", "", f"old-{CLAIM}"]["status"] = {"phase": "Bound"}
+    assert "shop/db with 1 other object 6d" in list_deletions(shop)
+
+
+@pytest.mark.parametrize(
+    ("secret", "later", "form"),
+    [("db", [], "shop/db"), ("key", [], "--all-deletions"), ("key", ["shop/leaked"], "change-")],
+)
+def test_what_an_operator_deletes_without_owners_shares_the_row(shop, secret, later, form):
+    delete_database(shop)
+    delete(shop, create(shop, secret), OPERATOR)
+    if later:
+        delete(shop, create(shop, "leaked"), "erin")
+    *others, row = list_rows(shop)
+    assert (others, form in row) == (later, True)
+    assert f"{OPERATOR} (approved by bob)" in shop.shown
+    assert run_row(shop, row) == 0
+    assert list_objects(shop) == ["ledgers/db", f"secrets/{secret}", "statefulsets/db"]
+    assert list_rows(shop) == later
+
+
+def test_each_of_two_databases_gets_its_own_parts(shop):
+    for name in ("db", "cache"):
+        delete_database(shop, name=name)
+    for name in ("db", "cache"):
+        delete(shop, create(shop, f"{name}-key"), OPERATOR)
+    rows = list_rows(shop)
+    assert (len(rows), run_row(shop, rows[0])) == (2, 0)
+    assert list_objects(shop) == ["ledgers/cache", "secrets/cache-key", "statefulsets/cache"]
+
+
+@pytest.mark.parametrize("cause", ["time", "person"])
+def test_reaction_to_something_else_keeps_its_row(shop, cause):
+    delete_database(shop)
+    if cause == "time":
+        shop.time += 6 * MINUTE
+    else:
+        delete(shop, create(shop, "queue", "Ledger"), "alice")
+    delete(shop, create(shop, "queue"), OPERATOR)
+    assert list_rows(shop) == ["shop/queue", "shop/db"]
+
+
+def test_disk_that_returns_alone_denies_no_copy(shop):
+    delete_database(shop)
+    delete_claim(shop)
+    assert shop.undo(f"shop/{CLAIM}") == 0
+    assert ("Nothing else returns" in shop.shown, "no copy" in shop.shown) == (True, False)
+
+
+# --- a deletion that is half restored ---
+
+
+@pytest.mark.parametrize("kind", ["ledgers", "statefulsets"])
+def test_row_stays_after_a_failed_step_until_its_command_succeeds(shop, kind):
+    delete_database(shop, build("Service", "db"))
+    shop.errors["create", kind] = FORBIDDEN
+    assert run_row(shop, "shop/db") == 1
+    mark_records(shop)
+    assert (list_rows(shop), "(partly restored)" in shop.shown) == (["shop/db"], True)
+    shop.errors.clear()
+    assert run_row(shop, "shop/db") == 0
+    shop.update(build("Service", "db"), by="", spec={"type": "NodePort"})
+    shop.delete(build("StatefulSet", "db"), by="")
+    assert list_rows(shop) == []
+
+
+def test_row_stays_after_ctrl_c(shop):
+    delete_database(shop, build("Service", "db"))
+
+    def interrupt(_verb, document):
+        if document["kind"] == "StatefulSet":
+            raise KeyboardInterrupt
+
+    shop.admit = interrupt
+    with pytest.raises(KeyboardInterrupt):
+        run_row(shop, "shop/db")
+    mark_records(shop)
+    assert list_rows(shop) == ["shop/db"]
+
+
+@pytest.mark.parametrize(("value", "rows"), [("old", []), ("new", ["shop/db"])])
+def test_row_stays_for_a_skipped_copy_unless_that_exists_again(shop, value, rows):
+    delete_database(shop, build("ConfigMap", "settings", data={"a": "old"}))
+    assert shop.undo("shop/db", privileged=True, without=["cm/settings"]) == 0
+    mark_records(shop)
+    shop.time += HOUR
+    shop.create(build("ConfigMap", "settings", data={"a": value}))
+    assert list_rows(shop) == rows
+
+
+def test_row_does_not_stay_for_what_the_list_leaves_out(shop):
+    hook = {"helm.sh/hook": "pre-install", "helm.sh/hook-delete-policy": "hook-succeeded"}
+    delete_database(
+        shop,
+        build("Pod", "bare"),
+        build("EndpointSlice", "db-x7k2p"),
+        build("ConfigMap", "hook", metadata={"annotations": hook}),
+    )
+    assert shop.undo("shop/db", privileged=True, without=["shop/db-x7k2p", "cm/hook"]) == 0
+    mark_records(shop)
+    assert list_rows(shop) == []
