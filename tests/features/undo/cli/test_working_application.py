@@ -164,7 +164,7 @@ def test_what_was_not_saved_of_a_pvc_is_named_before_the_advice_to_apply(
 ):
     retain(shop, stored={"omitted": omitted})
     assert shop.undo("shop") == status
-    assert shop.shown.index(said) < shop.shown.index("Apply your workloads")
+    assert shop.shown.index(said) < shop.shown.index("from your own manifests. A database")
 
 
 @pytest.mark.parametrize(

@@ -23,6 +23,7 @@ from countersign.features.undo.cli.read.cascades import load_cascades, read_casc
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history import build_scope, build_scope_of_effects
 from countersign.features.undo.cli.read.live import read_volumes
+from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import CREATE, HistoryEntry, ObjectLocation
 
@@ -47,7 +48,8 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
     run has restored joins too, so that repeating the command gives the same verdict. The history is
     widened to all absent objects, so that the verdict can name a copy from another time.
     """
-    unmet = find_unmet_needs(context.cluster, draft.steps, draft.checked)
+    kinds = RecordedKinds(context.reader, draft.history)
+    unmet = find_unmet_needs(kinds, draft.steps, draft.checked)
     lacking = [*unmet.absent, *unmet.failed]
     places = {need.place for need in lacking}
     scope = build_scope(place.effective_namespace for place in places)

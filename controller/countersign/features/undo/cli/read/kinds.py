@@ -1,29 +1,27 @@
 """Finds the resource and the scope of a kind, through the API server's discovery."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache, partial
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kind_names import guess_resource
-from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+from countersign.features.undo.history.kind_names import BUILT_IN_KINDS, guess_resource
+from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
+from countersign.kube.document import JsonObject, get_list, get_string
 
 _NAME: Final = "[a-z0-9][-.a-z0-9]{0,252}"
 
 
 class ServedKinds:
-    """Reads each group once, when it is first needed.
+    """Reads each group once, when it is first needed."""
 
-    `locate` also knows the kinds of `definitions`, which are CRDs that may be absent.
-    """
-
-    def __init__(self, cluster: KubectlClient, definitions: Sequence[JsonObject] = ()) -> None:
-        self._cluster = cluster
-        self._definitions = definitions
+    def __init__(self, cluster: KubectlClient) -> None:
+        self.cluster = cluster
         self._documents: dict[str, JsonObject | KubectlError] = {}
+        self._without_plural: set[str] = set()
 
     def find(
         self, group: str, name: str, namespace: str = "", version: str = ""
@@ -41,19 +39,34 @@ class ServedKinds:
         return None
 
     def locate(self, api_version: str, kind: str, namespace: str, name: str) -> ObjectLocation:
-        """A kind that is not served gets its usual plural. Reading it then finds nothing."""
+        """A kind that is not served, and whose plural is unknown, keeps its singular.
+
+        Reading it then finds nothing. While discovery fails, its objects may still be readable, so
+        the usual plural is worth a try.
+        """
         group, _, version = api_version.rpartition("/")
-        with suppress(KubectlError):  # Reading the objects of this group reports the error.
+        resource = kind.lower()
+        try:
             if served := self.find(group, kind, namespace, version):
                 return served._replace(name=name)
-        for definition in self._definitions:
-            spec = get_mapping(definition, "spec")
-            if (get_string(spec, "group"), get_string(spec, "names", "kind")) == (group, kind):
-                home = namespace if get_string(spec, "scope") == "Namespaced" else ""
-                return ObjectLocation(
-                    group, version, get_string(spec, "names", "plural"), home, name
-                )
-        return ObjectLocation(group, version, guess_resource(kind), namespace, name)
+        except KubectlError:
+            resource = guess_resource(kind)
+        if known := self._find_unserved(group, kind, namespace):
+            return known._replace(version=version, name=name)
+        place = ObjectLocation(group, version, resource, namespace, name)
+        self._without_plural.add(place.qualified_resource)
+        return place
+
+    def _find_unserved(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
+        """Finds the built-in kinds, and those that `undo` knows as backups or runs."""
+        place = ObjectLocation(group, "", guess_resource(kind), namespace, "")
+        if (group, place.resource) in BUILT_IN_KINDS or would_creation_start_backup_or_job(place):
+            return place
+        return None
+
+    def knows_plural(self, place: ObjectLocation) -> bool:
+        """For a result of `locate`. Without the plural, nobody can name the kind's CRD."""
+        return place.qualified_resource not in self._without_plural
 
     def serves(self, place: ObjectLocation) -> bool:
         with suppress(KubectlError):
@@ -128,7 +141,7 @@ class ServedKinds:
             # `undo` may restore a CRD, whose group always has a dot. Other groups stay the same.
             read = _read_document if "." in group else _read_document_once
             try:
-                self._documents[path] = read(self._cluster, path)
+                self._documents[path] = read(self.cluster, path)
             except KubectlError as error:
                 self._documents[path] = error
         document = self._documents[path]

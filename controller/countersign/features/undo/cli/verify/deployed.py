@@ -29,6 +29,7 @@ from countersign.features.undo.cli.read.presence import (
     is_server_error,
     select_present,
 )
+from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
@@ -44,7 +45,9 @@ from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
 _HELM_RELEASES: Final = "helmreleases"
-_FROM_BACKUPS: Final = "The history has no copy, so restore any data from your own backups."
+_FROM_BACKUPS: Final = (
+    "The history has no copy from those minutes, so restore any data from your own backups."
+)
 
 
 def find_undeployed(context: Context, plan: Plan) -> Iterator[UndoFinding]:
@@ -113,7 +116,7 @@ def _compare_inventory(
     context: Context, plan: Plan, deletion: HistoryEntry, deleted: JsonObject
 ) -> Iterator[UndoFinding]:
     owner = plan.names.describe(deletion.place)
-    listed = _list_inventory(ServedKinds(context.cluster), deleted)
+    listed = _list_inventory(RecordedKinds(context.reader, plan.history), deleted)
     if listed is None:
         yield UndoFinding(
             owner,

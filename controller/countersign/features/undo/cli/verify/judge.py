@@ -5,10 +5,12 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Final
 
+from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import find_unmet_needs
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction
+from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
 from countersign.features.undo.cli.verify.others import find_other_deletions
@@ -31,7 +33,7 @@ def forecast(
     untried: Sequence[ObjectLocation],
 ) -> UndoVerdict:
     """Returns the verdict of a dry run. It assumes that the `untried` writes succeed."""
-    unmet = find_unmet_needs(context.cluster, plan.steps)
+    unmet = find_unmet_needs(RecordedKinds(context.reader, plan.history), plan.steps)
     findings = [
         *explain_obstacles(plan.steps, plan.names),
         *find_absent_services(context, plan, plan.steps),
@@ -60,7 +62,7 @@ def judge(
     findings = list(explain_obstacles(remaining, plan.names))
     findings += find_absent_services(context, plan, remaining)
     findings += known
-    unmet = verify_needs(context.cluster, plan.steps)
+    unmet = verify_needs(RecordedKinds(context.reader, plan.history), plan.steps)
     findings += explain_unmet_needs(context, plan, unmet)
     findings += _list_limits(selection, plan, results)
     findings += find_stale_pods(context.cluster, results)
@@ -106,6 +108,6 @@ def _list_limits(
         yield UndoFinding(
             "",
             FindingCause.DISKS_ALONE,
-            "Nothing else returns, because Countersign has no copy of what was deleted with these PVCs.",
-            "Apply your workloads and Secrets again from your own manifests. A database still expects its old password, so reset that if your chart generates a new one.",
+            "Nothing else returns with this command, because it selects only disks.",
+            f"If workloads or Secrets are missing too, `{format_command('undo')}` and `{format_command('changes')}` list those that have copies. Apply the others from your own manifests. A database still expects its old password, so reset that if your chart generates a new one.",
         )

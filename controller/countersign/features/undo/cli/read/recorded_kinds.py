@@ -1,0 +1,53 @@
+"""Finds the resource of a kind whose CRD is gone, from the history's copies."""
+
+from functools import cache
+
+from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.kinds import ServedKinds
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kind_names import may_be_kind_of
+from countersign.features.undo.history.kinds import DEFINITIONS
+from countersign.kube.document import get_mapping, get_string
+
+
+class RecordedKinds(ServedKinds):
+    """It looks into the history only for a kind that is not served. `locate` raises KubectlError."""
+
+    def __init__(self, reader: HistoryReader, history: History) -> None:
+        super().__init__(reader.cluster)
+        self._reader = reader
+        self._history = history
+        self._search_once = cache(self._search)
+
+    def _find_unserved(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
+        return super()._find_unserved(group, kind, namespace) or self._search_once(
+            group, kind, namespace
+        )
+
+    def _search(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
+        """A copy of the CRD names the plural. So does the header of any of its objects."""
+        scope = build_scope([namespace, CLUSTER_SCOPE])
+        self._history = self._reader.widen(self._history, scope)
+        samples: dict[str, HistoryEntry] = {}
+        definitions = []
+        for entry in self._history.list_entries(scope):
+            place = entry.place
+            if entry.operation != DELETE:
+                continue
+            if place.group == group:
+                samples[place.resource] = entry
+            elif place.qualified_resource == DEFINITIONS and place.name.partition(".")[2] == group:
+                definitions.append(entry)
+        for entry in samples.values():  # Not everybody may read the bodies.
+            if may_be_kind_of(kind, entry.place.resource):
+                return entry.place
+        for change in self._reader.load_bodies(self._history, [*definitions, *samples.values()]):
+            copy = get_mapping(change.body, "object")
+            if get_string(copy, "kind") == kind and change.entry.place.group == group:
+                return change.entry.place
+            if change.entry in definitions and get_string(copy, "spec", "names", "kind") == kind:
+                home = namespace if get_string(copy, "spec", "scope") == "Namespaced" else ""
+                plural = change.entry.place.name.partition(".")[0]
+                return ObjectLocation(group, "", plural, home, "")
+        return None
