@@ -9,7 +9,7 @@ import pytest
 
 from countersign.kube.document import get_uid
 from countersign.kube.times import render_time
-from tests.features.undo.cli._deletions import create, delete, list_deletions, list_rows
+from tests.features.undo.cli._deletions import SHOP, create, delete, list_deletions, list_rows
 from tests.features.undo.cli._history import FORBIDDEN, build
 from tests.features.undo.cli._retained import HOME, LABEL_RETAINED, UNDONE
 from tests.features.undo.cli.test_accidents import MINUTE, OPERATOR, run_printed
@@ -165,6 +165,19 @@ def test_row_stays_after_a_failed_step_until_its_command_succeeds(shop, kind):
     shop.update(build("Service", "db"), by="", spec={"type": "NodePort"})
     shop.delete(build("StatefulSet", "db"), by="")
     assert list_rows(shop) == []
+
+
+def test_row_counts_only_what_is_left(shop):
+    claim = shop.create(build_claim("again"))
+    record = shop.approve_deletion(shop.read(SHOP))
+    key = create(shop, "key")
+    shop.record("DELETE", claim, {}, COLLECTOR)
+    shop.update(claim, by="", metadata={"labels": {"a": "b"}})
+    for part in (claim, key):
+        shop.delete(part, COLLECTOR)
+    shop.delete(SHOP)
+    assert shop.undo(record, without=["secret/key"]) == 0
+    assert "namespace shop with 1 other object (partly restored)" in list_deletions(shop)
 
 
 def test_row_stays_after_ctrl_c(shop):

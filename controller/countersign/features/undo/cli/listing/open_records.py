@@ -105,7 +105,7 @@ def _describe_record(
     unknown = Unknown(failure.subject, failure.error.is_forbidden) if failure else None
     lost = record.volumes
     # The record of a custom resource also lists the PVCs that its operator may leave alone.
-    if is_custom_resource_group(record.target.group):
+    if record.is_undone or is_custom_resource_group(record.target.group):
         lost = [volume for volume in lost if not is_bound(volumes.by_name.get(volume.name))]
     deletions = [*entries, *effects]
     return OpenRecord(record, target, deletions, lost, is_partly_restored=False, unknown=unknown)

@@ -5,7 +5,7 @@ A row shows an object's name only if `decide_name` takes that name to mean the r
 
 import shlex
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from itertools import chain
 from typing import Final
@@ -159,10 +159,14 @@ def _rank_as_subject(facts: NameFacts, root: HistoryEntry) -> tuple[bool, int]:
 
 
 def _count_other_objects(
-    history: History, deletions: Iterable[HistoryEntry], subject: ObjectLocation
+    history: History, deletions: Sequence[HistoryEntry], subject: ObjectLocation
 ) -> int:
-    """Counts the objects besides `subject` that are left to restore, each name only once."""
-    names = {entry.place.key for entry in deletions if is_open(history, entry)}
+    """Counts the objects besides `subject` that are left to restore, each name only once.
+
+    Of several attempts to delete one object, a run marks only the last as undone.
+    """
+    closed = {entry.uid for entry in deletions if not is_open(history, entry)}
+    names = {entry.place.key for entry in deletions if entry.uid not in closed}
     return len(names - {subject.key})
 
 
