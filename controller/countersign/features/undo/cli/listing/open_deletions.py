@@ -40,7 +40,13 @@ def list_open_roots(
     A root is offered if its object is absent, terminating or unreadable. If a newer object has its
     name, it is offered unless every object of its cascade has been replaced (`_find_replaced`).
     """
-    open_entries = find_open_cascades(history, cascades, records)
+    return select_unrestored(reader, history, find_open_cascades(history, cascades, records))
+
+
+def select_unrestored(
+    reader: HistoryReader, history: History, open_entries: dict[HistoryEntry, list[HistoryEntry]]
+) -> list[HistoryEntry]:
+    """Applies the rules of `list_open_roots` to these roots, each with its open deletions."""
     for hook in find_finished_hooks(reader, history, list(open_entries)):
         del open_entries[hook]
     for revision in find_outdated_revisions(reader.cluster, open_entries):

@@ -120,9 +120,20 @@ def _try_reading_collection(
     try:
         documents = _read_collection(cluster, collection, wanted)
     except KubectlError as error:
+        if error.is_forbidden and not collection.namespace and min(wanted).namespace:
+            return _try_reading_each_namespace(cluster, wanted)
         return dict.fromkeys(wanted, Unreadable(error))
     by_name = {(get_namespace(found), get_name(found)): Present(found) for found in documents}
     return {place: by_name.get((place.namespace, place.name), Absent()) for place in wanted}
+
+
+def _try_reading_each_namespace(cluster: KubectlClient, wanted: set[ObjectLocation]) -> LiveObjects:
+    """Somebody who may not list a kind in all namespaces may still read it in their own."""
+    collections: dict[ObjectLocation, set[ObjectLocation]] = {}
+    for place in wanted:
+        collections.setdefault(place._replace(name=""), set()).add(place)
+    calls = [partial(try_reading_live_objects, cluster, own) for own in collections.values()]
+    return {place: found for part in run_concurrently(*calls) for place, found in part.items()}
 
 
 def _read_collection(

@@ -19,12 +19,13 @@ from countersign.features.undo.cli.select.deletions import (
     describe_older_deletions,
     find_approved_deletions,
     list_records_named,
-    select_executed,
+    try_selecting_executed,
 )
 from countersign.features.undo.cli.select.disks import ChooseDisk, describe_other_disks
 from countersign.features.undo.cli.select.evictions import explain_unknown_name
 from countersign.features.undo.cli.select.name_facts import (
     NameFacts,
+    check_reads,
     find_deletions_of_requests,
     read_name_facts,
 )
@@ -121,15 +122,20 @@ def _read_facts(
         record.target.namespace for record in named
     ):
         cascades = read_cascades(context.reader, history, history.scope)
-    return read_name_facts(
+    executed, failed = try_selecting_executed(cluster, context.reader, history, named)
+    facts = read_name_facts(
         cluster,
         history,
         wanted,
         cascades=cascades,
         records=context.records,
-        executed=select_executed(cluster, context.reader, history, named),
+        executed=executed,
         approved=approved,
+        failed=failed,
     )
+    for name in wanted.names:
+        check_reads(facts, name)
+    return facts
 
 
 def _select_by_name(
@@ -156,6 +162,8 @@ def _select_by_name(
             own_records = [disk.record for disk in disks]
             return Selection(SelectionKind.DISKS, history, claims, own_records, notes=notes)
         case DeletionWithRecord(record, older):
+            if record.name in facts.failed:
+                facts.failed[record.name].check(record)
             notes = describe_other_disks(facts.records, retained, name, ())
             notes += describe_older_deletions(name, older)
             return Selection(SelectionKind.DELETION, history, records=[record], notes=notes)

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from countersign.features.undo.cli.read.cascades import list_deleted_just_before, list_namesakes
 from countersign.features.undo.cli.read.history_filter import HistoryFilter, is_name_of_entry
-from countersign.features.undo.cli.read.presence import Present, is_alive
+from countersign.features.undo.cli.read.presence import Present
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.advice import advise_on_namespace
 from countersign.features.undo.cli.select.deletions import (
@@ -26,10 +26,9 @@ from countersign.features.undo.cli.select.disks import (
     find_released_records,
     list_disk_choices,
 )
-from countersign.features.undo.cli.select.name_facts import NameFacts
+from countersign.features.undo.cli.select.name_facts import NameFacts, list_executed_deletions
 from countersign.features.undo.history.entry import UPDATE, HistoryEntry
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import get_uid
 
 
 class DeletionInHistory(NamedTuple):
@@ -136,25 +135,9 @@ def decide_one_of_several_names(facts: NameFacts, name: str) -> Meaning:
     return _require_one_namespace(name, deletion)
 
 
-def _list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
-    """Returns the deletions of objects with this name, the oldest first.
-
-    It leaves out the requests that deleted nothing, as when another webhook denied them.
-    """
-    deletions = []
-    for entry in facts.entries[name]:
-        if facts.cascades.deletions.get(entry.uid) != entry:
-            continue
-        live = facts.live[entry.place]
-        has_survived = is_alive(live) and get_uid(live.document) == entry.uid
-        if not has_survived:
-            deletions.append(entry)
-    return deletions
-
-
 def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | None:
     """Returns None if the history has no executed deletion of the name."""
-    deletions = _list_executed_deletions(facts, name)
+    deletions = list_executed_deletions(facts, name)
     if not deletions:
         return None
     last = deletions[-1]
