@@ -28,7 +28,6 @@ from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable, is_deleted
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.features.undo.history.validation import is_valid_place
 from countersign.kube.document import JsonObject, get_name, get_string, is_terminating
 
@@ -56,12 +55,9 @@ class UnmetNeeds(NamedTuple):
 _Revision = tuple[ObjectLocation, JsonObject]
 
 
-def find_unmet_needs(
-    cluster: KubectlClient, steps: Sequence[UndoStep], start: int = 0
-) -> UnmetNeeds:
+def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int = 0) -> UnmetNeeds:
     """What the objects of `steps[start:]` need, and would lack even if every step succeeded."""
-    definitions = [step.wanted for step in steps if step.place.qualified_resource == DEFINITIONS]
-    kinds = ServedKinds(cluster, definitions)
+    cluster = kinds.cluster
     needs = []
     for step in steps[start:]:
         needs += list_needs(step, kinds)

@@ -68,6 +68,8 @@ class Kinds(Protocol):
 
     def serves(self, place: ObjectLocation) -> bool: ...
 
+    def knows_plural(self, place: ObjectLocation) -> bool: ...
+
 
 _Found = Iterator[tuple[ObjectLocation, bool]]
 """Each needed object, and whether it is required."""
@@ -189,7 +191,7 @@ def locate_manifest(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -
 def _list_definitions(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Found:
     """A kind that is served has its CRD, or needs none."""
     for user, is_required in ((place, True), *_list_owners(place, document, kinds)):
-        if "." in user.group and not kinds.serves(user):
+        if "." in user.group and kinds.knows_plural(user) and not kinds.serves(user):
             yield _DEFINITIONS._replace(name=user.qualified_resource), is_required
 
 

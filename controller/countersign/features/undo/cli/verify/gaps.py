@@ -57,7 +57,7 @@ def find_successors_without_copies(
             yield UndoFinding(
                 place.display_name,
                 FindingCause.NOT_COMPARED,
-                f"Warning: a newer object has the name of {place.display_name}, and the history has no copy of the deleted one.",
+                f"Warning: a newer object has the name of {place.display_name}, and this deletion has left no copy of the old one.",
                 "Compare it with your own manifests or backups.",
             )
 

@@ -5,7 +5,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient
 from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds, check_needs, find_unmet_needs
@@ -16,6 +15,7 @@ from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import build_scope
+from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
@@ -38,16 +38,16 @@ _UNPROVEN: Final = (Relation.PODS, Relation.ROLE, Relation.ENDPOINTS)
 _LOOK_AGAIN: Final = "To look for a copy in the history, run:"
 
 
-def verify_needs(cluster: KubectlClient, steps: Sequence[UndoStep]) -> UnmetNeeds:
+def verify_needs(kinds: ServedKinds, steps: Sequence[UndoStep]) -> UnmetNeeds:
     """While something is missing, it gives controllers a few seconds to create it."""
-    unmet = find_unmet_needs(cluster, steps)
+    unmet = find_unmet_needs(kinds, steps)
     if not any(step.writes for step in steps):
         return unmet
     for _ in range(_MAX_POLLS):
         if not unmet.is_anything_missing:
             break
         time.sleep(_POLL_SECONDS)
-        again = check_needs(cluster, unmet.absent, ())
+        again = check_needs(kinds.cluster, unmet.absent, ())
         unreadable = {**unmet.unreadable, **again.unreadable}
         unmet = unmet._replace(absent=again.absent, unreadable=unreadable)
     return unmet
@@ -145,7 +145,7 @@ def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[
     """The plan's history covers what was absent while planning, and not what has gone since."""
     remedies = dict.fromkeys(needs, _LOOK_AGAIN)
     searched = {place.key for place in plan.searched}
-    covered = [need for need in needs if need.place.key in searched]
+    covered = [need for need in needs if need.place.key in searched and not plan.history.denial]
     copies = NeededCopies(context, plan.history, covered)
     for need in covered:
         remedies[need] = _FROM_MANIFESTS
