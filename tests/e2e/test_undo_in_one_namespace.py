@@ -41,6 +41,22 @@ def test_person_on_call_undoes_changes_in_their_namespace_only(cluster, tmp_path
     assert not cluster.api.exists(path("configmaps", "settings", namespace=other))
 
 
+def test_person_on_call_gets_the_list_beside_an_approved_deletion_elsewhere(cluster, tmp_path):
+    shop = cluster.namespace("shop")
+    other = cluster.namespace("other")
+    ports = {"ports": [{"port": 80}], "selector": {"app": "old"}}
+    cluster.api.create(path("services", namespace=other), manifest("Service", "old", ports))
+    old = path("services", "old", namespace=other)
+    request = cluster.delete("kiro", old).held()
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
+    cluster.delete("kiro", old).passed()
+
+    ran = create_namespace_undoer(cluster, shop, tmp_path).run("kubectl countersign undo")
+    assert ran.code == 0, ran.text
+    assert f"Service {other}/old (state unknown: you may not read it)" in ran.text
+
+
 def test_role_for_one_namespace_allows_nothing_that_edit_does_not(cluster):
     def list_grants(role):
         return {

@@ -131,8 +131,8 @@ class StepCause(Enum):
         "Unless a cluster administrator can restore it, use your own manifests or backups.",
     )
     NO_COPY = (
-        "the history has no copy of it",
-        "Unless it still exists, recreate it from your own manifests or backups.",
+        "the history has no copy of it from this deletion",
+        "Unless it still exists or `undo` lists it, recreate it from your own manifests or backups.",
     )
     MALFORMED = (
         "its contents or its history entries are malformed",
