@@ -294,7 +294,7 @@ class HistoryCluster(FakeRetentionCluster):
         with self._lock:
             if verb == "patch":
                 return self._patch(path, document)
-            if path.endswith("/selfsubjectreviews"):
+            if re.fullmatch(r".*/selfsubject\w*reviews", path):
                 return super().send_raw_request(verb, path, document)
             path, _, query = unquote(path).partition("?")
             self._raise_injected_error(verb, path)

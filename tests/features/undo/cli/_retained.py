@@ -18,6 +18,7 @@ from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli import dialog
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.permissions import Permission
 from countersign.features.undo.cli.read.records import parse_deletion_record
 from countersign.features.undo.cli.run import undo_changes
 from countersign.kube.document import (
@@ -108,7 +109,8 @@ class FakeRetentionCluster(FakeKubectl):
 
     Unlike the real ones, they act instantly and never fail.
 
-    `refused` maps an object's name to the API server's error for creating it.
+    `refused` maps an object's name to the API server's error for creating it. `may` answers the
+    access reviews, which `reviews` collects. It denies no other request.
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -117,6 +119,9 @@ class FakeRetentionCluster(FakeKubectl):
         self.operator_works = True
         self.refused: dict[str, KubectlError] = {}
         self.unreadable: set[str] = set()
+        self.may: Callable[[Permission], bool] = lambda _: True
+        self.names_in_rules: list[str] = []
+        self.reviews: list[Permission] = []
         self.made = 0
         self.on_write: Callable[[], None] = lambda: None
         binding = build_manifest("ClusterRoleBinding", "countersign-operator")
@@ -253,6 +258,12 @@ class FakeRetentionCluster(FakeKubectl):
             return _discover(path)
         if path.endswith("/selfsubjectreviews"):
             return {"status": {"userInfo": {"username": self.username}}}
+        if path.endswith("/selfsubjectaccessreviews"):
+            permission = Permission(**document["spec"]["resourceAttributes"])
+            self.reviews.append(permission)
+            return {"status": {"allowed": self.may(permission)}}
+        if path.endswith("/selfsubjectrulesreviews"):
+            return {"status": {"resourceRules": [{"resourceNames": self.names_in_rules}]}}
         is_dry_run = "dryRun=All" in path
         steps = path.partition("?")[0].split("/")[3 if path.startswith("/api/") else 4 :]
         namespace, plural, name = [*(steps[1:] if len(steps) > 2 else ["", *steps]), ""][:3]

@@ -74,6 +74,6 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
             ) from None
         if error.is_rbac_denial:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. Ask a cluster administrator for the roles in {MANUAL}operations/undo.md#let-people-on-call-undo, or to run: {get_program_name()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. The manual says what people on call can do: {MANUAL}operations/undo.md#let-people-on-call-undo\nAsk a cluster administrator to run: {get_program_name()} {command}"
             ) from None
         raise

@@ -2,7 +2,8 @@
 
 1. read the deletion records, and find the history;
 2. select what the user means;
-3. plan a step for each object, and ask the user. With --dry-run, try the steps, and end here;
+3. plan a step for each object, skip what the user may not do, and ask the user. With --dry-run, try
+   the steps, and end here;
 4. apply the steps;
 5. verify them, by reading back the objects and what they need. That gives the verdict;
 6. report the verdict;
@@ -12,14 +13,17 @@
 from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
+from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
 from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.apply.applier import apply_plan
+from countersign.features.undo.cli.apply.foresight import skip_infeasible_steps
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.records import check_permission
 from countersign.features.undo.cli.apply.trial import try_plan
+from countersign.features.undo.cli.apply.writer import overwrites
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.gather import gather_selection
 from countersign.features.undo.cli.history_health import (
@@ -27,6 +31,7 @@ from countersign.features.undo.cli.history_health import (
     read_history_write_error,
 )
 from countersign.features.undo.cli.plan.consent import confirm_plan
+from countersign.features.undo.cli.plan.outages import count_stopped_as_replaced, find_outages
 from countersign.features.undo.cli.plan.planner import Plan, build_plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.change_requests import list_executed_requests
@@ -44,6 +49,7 @@ from countersign.features.undo.cli.report.findings import (
     print_next_steps,
     print_readiness,
     print_verdict,
+    print_who_can_do_more,
 )
 from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
@@ -63,6 +69,13 @@ from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFindi
 from countersign.features.undo.cli.waiting import wait_for_blockers
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
+
+_NOT_REVERSIBLE: Final = UndoFinding(
+    "",
+    FindingCause.NOT_MARKED,
+    "Warning: this undo cannot be reversed, because you may not save what it overwrites in the history.",
+    "If a cluster administrator runs it, it can be.",
+)
 
 
 def undo_changes(
@@ -91,6 +104,7 @@ def undo_changes(
         context = context._replace(records=list_deletion_records(cluster))
         selection = selection._replace(history=context.reader.read(selection.history.scope))
         plan = build_plan(context, selection)
+    plan, may_save = skip_infeasible_steps(context, selection, plan)
     evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
     unrecorded = list(find_unrecorded_namespace(context, plan.history, wanted))
     if not (plan.changes or selection.records or evicted):
@@ -109,14 +123,23 @@ def undo_changes(
     gaps += find_undeployed(context, plan)
     if plan.blockers.held:
         gaps.append(explain_stuck_deletion(context, plan.blockers.held))
-    finish = _forecast_undo if options.dry_run else _carry_out_undo
-    verdict = finish(context, selection, plan, gaps)
+    if not may_save and any(map(overwrites, plan.steps)):
+        gaps.append(_NOT_REVERSIBLE)
+    if options.dry_run:
+        verdict = _forecast_undo(context, selection, plan, gaps)
+    else:
+        journal = UndoJournal(cluster, context.reader.store, plan, may_write=may_save)
+        verdict = _carry_out_undo(context, selection, plan, gaps, journal)
     print_next_steps(terminal, verdict, partial(format_rerun, context, wanted, plan, verdict))
     return verdict.exit_status
 
 
 def _carry_out_undo(
-    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+    context: Context,
+    selection: Selection,
+    plan: Plan,
+    gaps: Sequence[UndoFinding],
+    journal: UndoJournal,
 ) -> UndoVerdict:
     """What is known to fall short is said before the question, and not again."""
     terminal = context.terminal
@@ -125,9 +148,10 @@ def _carry_out_undo(
     known = [*explain_obstacles(plan.steps, plan.names), *gaps]
     print_findings(terminal, known)
     if plan.has_work:
+        print_who_can_do_more(terminal, plan)
         plan = confirm_plan(context, selection, plan)
     # 4. and 5.
-    results, verdict = _apply_and_verify(context, selection, plan, gaps)
+    results, verdict = _apply_and_verify(context, selection, plan, gaps, journal)
     # 6.
     said = set(known)
     print_findings(terminal, [finding for finding in verdict.findings if finding not in said])
@@ -145,7 +169,8 @@ def _forecast_undo(
     """Returns the verdict that the same command would have with --yes."""
     context.terminal.set_progress("Trying the plan in a dry run ...")
     plan, untried = try_plan(context, confirm_plan(context, selection, plan))
-    verdict = forecast(context, selection, plan, gaps, untried)
+    counted = plan._replace(steps=count_stopped_as_replaced(plan.steps))
+    verdict = forecast(context, selection, counted, gaps, untried)
     _show_plan(context, selection, plan)
     check_permission(context, plan.records)
     print_findings(context.terminal, verdict.findings)
@@ -181,17 +206,21 @@ def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
         requests = list_executed_requests(context.cluster)
     named = selection.records if selection.kind is SelectionKind.DELETION else ()
     volumes = read_volumes_of(context.cluster, named)
-    details = PlanDetails(context.now, context.records, requests, volumes)
+    outages = find_outages(context.cluster, plan.steps, replace=context.options.replace)
+    details = PlanDetails(context.now, context.records, requests, volumes, outages)
     context.terminal.set_progress("")
     print_plan(context.terminal, selection, plan, details)
 
 
 def _apply_and_verify(
-    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+    context: Context,
+    selection: Selection,
+    plan: Plan,
+    gaps: Sequence[UndoFinding],
+    journal: UndoJournal,
 ) -> tuple[list[StepResult], UndoVerdict]:
     """However it ends, it prints the command that reverses what it has done."""
     terminal = context.terminal
-    journal = UndoJournal(context.cluster, context.reader.store, plan)
     failed: dict[ObjectLocation, UndoStep] = {}
     known = list(gaps)
     try:
@@ -199,10 +228,13 @@ def _apply_and_verify(
             terminal.set_progress("Applying the plan ...")
             apply_plan(context, plan, journal, failed)
         terminal.set_progress("Reading the objects back ...")
-        results = verify_steps(context.cluster, plan.steps, failed)
-        if not journal.mark_undone([result.remaining for result in results]):
+        results = verify_steps(context.cluster, count_stopped_as_replaced(plan.steps), failed)
+        is_marked = journal.mark_undone([result.remaining for result in results])
+        if not is_marked and any(step.action is UndoAction.REVERT for step in plan.steps):
             description = f"Warning: the changes could not be marked as undone: {journal.fault}."
-            remedy = "Do not run this undo again later, because it would revert them again."
+            remedy = (
+                "If somebody makes the same changes later, this command would revert those too."
+            )
             known.append(UndoFinding("", FindingCause.NOT_MARKED, description, remedy))
         terminal.set_progress("Checking what the restored objects need ...")
         return results, judge(context, selection, plan, results, known)

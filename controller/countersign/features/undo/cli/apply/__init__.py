@@ -17,5 +17,8 @@ Only `replacement.py` deletes a live object in order to create it again. It trie
 dry run first. `pod_security.py` finds out whether a workload's new pods would be denied, and
 `quotas.py` reads the denial of a ResourceQuota.
 
+Before the question, `foresight.py` takes out the steps that the user's roles do not allow, and
+those that depend on a skipped step.
+
 With `--dry-run`, `trial.py` runs instead of `applier.py`, and sends the writes as dry runs.
 """

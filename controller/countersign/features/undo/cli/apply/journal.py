@@ -47,6 +47,7 @@ from countersign.kube.document import (
 )
 
 _MIN_RETENTION: Final = timedelta(days=1)
+_DENIED: Final = "the write to the history was denied"
 PlannedWrite = tuple[UndoStep, str, JsonObject]
 """A step, its operation, and the resulting object."""
 
@@ -55,8 +56,15 @@ class UndoJournal:
     """Writes the history entries of one run of `undo`, and labels each with the run's `name`."""
 
     def __init__(
-        self, cluster: KubectlClient, store: HistoryStore, plan: Plan, *, dry_run: bool = False
+        self,
+        cluster: KubectlClient,
+        store: HistoryStore,
+        plan: Plan,
+        *,
+        dry_run: bool = False,
+        may_write: bool = True,
     ) -> None:
+        self.may_write = may_write
         self._query = "?dryRun=All" if dry_run else ""
         self._cluster = cluster
         self._store = store
@@ -199,6 +207,9 @@ class UndoJournal:
 
     def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
         """Creates the objects, and returns those that exist afterwards, by name."""
+        if not self.may_write:
+            self.fault = _DENIED
+            return {}
         path = f"{self._store.root}/{resource}"
         made = run_concurrently(*(partial(self._create_object, path, each) for each in documents))
         return {get_name(document): document for document in made if document}
@@ -219,7 +230,7 @@ class UndoJournal:
         except KubectlError as error:
             self.fault = "the write to the history failed"
             if error.is_forbidden:
-                self.fault = "the write to the history was denied"
+                self.fault = _DENIED
             return None
 
 

@@ -61,7 +61,7 @@ def find_stage(step: UndoStep) -> Stage:
 def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> StepNote | None:
     """Returns why the step must be skipped because of the `failed` steps, or None if it can go on.
 
-    1. The CRD of its object is absent, and could not be restored.
+    1. The namespace or the CRD of its object is absent, and could not be restored.
     2. A PVC that its object may use could not be restored, so its pods would lack their data.
     3. Something that restricts the pods in its namespace, such as a NetworkPolicy, is absent and
        could not be restored.
@@ -74,6 +74,9 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
         is_absent_definition = other.place.qualified_resource == DEFINITIONS and not other.live
         if is_absent_definition and other.place.name == step.place.qualified_resource:
             return StepCause.NO_DEFINITION.of()
+        is_absent_namespace = other.place.qualified_resource == "namespaces" and not other.live
+        if is_absent_namespace and other.place.name == step.place.namespace and not step.live:
+            return StepCause.NO_NAMESPACE.of()
     starts_pods = find_stage(step) in (Stage.CUSTOM_RESOURCES, Stage.WORKLOADS)
     if step.action is not UndoAction.RESTORE or not starts_pods:
         return None

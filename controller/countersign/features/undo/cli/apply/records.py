@@ -16,9 +16,14 @@ from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
 from countersign.features.undo.cli.read.live import get_object_or_empty
-from countersign.features.undo.cli.read.records import DeletionRecord
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_list, get_string
 from countersign.kube.times import render_time
+
+
+def locate_record(record: DeletionRecord) -> ObjectLocation:
+    return ObjectLocation("", "v1", "configmaps", record.own_namespace, record.name)
 
 
 def annotate_record(
@@ -28,7 +33,7 @@ def annotate_record(
     *,
     dry_run: bool = False,
 ) -> None:
-    path = f"/api/v1/namespaces/{record.own_namespace}/configmaps/{record.name}"
+    path = locate_record(record).api_path
     if dry_run:
         path += "?dryRun=All"
     cluster.send_raw_request("patch", path, {"metadata": {"annotations": annotations}})
@@ -59,6 +64,12 @@ def was_requested(record: DeletionRecord, namespaces: Mapping[str, str]) -> bool
 def _list_destinations(record: DeletionRecord, namespaces: Mapping[str, str]) -> list[str]:
     uids = [namespaces[name] for name in record.namespaces if name in namespaces]
     return uids or [record.target_uid]
+
+
+def find_usable_approvals(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
+    """Returns the records whose requesters could delete their targets, if these still exist."""
+    approved = [record for record in records if record.kind is RecordKind.APPROVED]
+    return [record for record in approved if not record.is_revoked]
 
 
 def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> None:

@@ -29,6 +29,7 @@ from countersign.features.undo.cli.apply.writer import (
 )
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.objects import changes_pod_security
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import list_replaced_with_claims
@@ -91,17 +92,9 @@ class _Trial:
         self.refused[step.place] = step.skip(*reasons)
 
     def _find_obstacle(self, step: UndoStep) -> StepNote | None:
-        failed = list(self.refused.values())
-        if any(
-            other.place.qualified_resource == "namespaces"
-            and other.place.name == step.place.namespace
-            and not other.live
-            for other in failed
-        ):
-            return StepCause.NO_NAMESPACE.of()
         if find_stage(step) is Stage.WEBHOOKS:
             return find_missing_backend(self._cluster, step, self._plan.steps, self.refused.keys())
-        return find_missing_prerequisite(step, failed)
+        return find_missing_prerequisite(step, list(self.refused.values()))
 
     def _try_saving(self, steps: Sequence[UndoStep]) -> None:
         if self._context.options.accept_loss:
@@ -150,7 +143,10 @@ class _Trial:
 
     def _try_update(self, step: UndoStep) -> None:
         if denial := explain_denied_pods(self._cluster, step):
-            self._refuse(step, denial)
+            if any(changes_pod_security(other, step) for other in self._list_writes()):
+                self.untried.add(step.place)
+            else:
+                self._refuse(step, denial)
             return
         try:
             write_object(self._cluster, "replace", step.place, build_update(step), dry_run=True)

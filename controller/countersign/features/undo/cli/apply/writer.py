@@ -193,7 +193,7 @@ class Writer:
         for step in (each for each in steps if each.place in unsaved):
             if is_lost_unless_saved(step) and not self._options.accept_loss:
                 self.fail(step, StepCause.NOT_SAVED.of(self._journal.fault))
-            else:
+            elif self._journal.may_write:  # Otherwise the plan has said it.
                 warning = f"Warning: continuing without saving the current version of {step.place.display_name}, so this step cannot be reversed: {self._journal.fault}."
                 self._terminal.print_line(style_yellow(warning))
         return self.drop_failed(steps)
@@ -350,6 +350,10 @@ class Writer:
             elif not is_gone:  # verify/steps.py reports an object that is gone again.
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
                 self._terminal.print_line(style_yellow(warning), f" {error}")
+
+
+def overwrites(step: UndoStep) -> bool:
+    return step.action is UndoAction.DELETE or step.action in _UPDATES
 
 
 def list_overwrites(steps: Sequence[UndoStep]) -> list[PlannedWrite]:

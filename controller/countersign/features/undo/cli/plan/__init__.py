@@ -19,5 +19,7 @@ step. A plan comes about in four parts:
    `grants.py` find the steps that could give somebody more permissions, which need a question of
    their own. `consent_facts.py` describes them.
 
+`outages.py` finds the workloads and pods that must stop, which the plan names too.
+
 `assess.py` is for the command `changes`. It says whether each single change can be undone.
 """

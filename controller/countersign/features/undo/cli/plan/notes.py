@@ -173,6 +173,23 @@ class StepCause(Enum):
         Rerun.REPLACE,
     )
     BOUND_ELSEWHERE = "it was bound to a new volume first", _REPLACE, Rerun.REPLACE
+    # What the user's roles do not allow (apply/foresight.py)
+    MAY_NOT = "you may not {}", _AS_ADMINISTRATOR, Rerun.SAME
+    MAY_NOT_END = (
+        "you may not end the approval of its deletion: {}",
+        _AS_ADMINISTRATOR,
+        Rerun.SAME,
+    )
+    MAY_NOT_SAVE = (
+        "its current contents cannot be saved first: you may not {}",
+        "To lose them permanently, add --accept-loss. To keep them, ask a cluster administrator to run:",
+        Rerun.SAME,
+    )
+    MAY_NOT_REPLACE = (
+        "you may not replace the newer PVC",
+        "To bring back the old version instead (the newer one is saved first), ask a cluster administrator to run:",
+        Rerun.REPLACE,
+    )
     # Writing
     ERROR = (
         "its step failed: {}",
@@ -239,6 +256,10 @@ class StepCause(Enum):
         "If a controller or an admission webhook changes it, fix it there.",
     )
     STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
+
+    @property
+    def needs_administrator(self) -> bool:
+        return self.remedy.lower().endswith(_AS_ADMINISTRATOR.lower())
 
     def of(self, *details: Detail) -> "StepNote":
         return StepNote(self, details)

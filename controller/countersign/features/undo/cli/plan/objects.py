@@ -42,6 +42,7 @@ from countersign.features.undo.history.manifests import list_time_to_live_keys
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, is_terminating
 
+_ENFORCED_LEVEL: Final = "pod-security.kubernetes.io/enforce"
 _REQUESTED_SIZE: Final = ["spec", "resources", "requests", "storage"]
 
 
@@ -182,6 +183,16 @@ def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
     if get_string(step.live, "spec", "type") == "LoadBalancer" and ["spec", "type"] in paths:
         notes.append(StepCause.RELEASES_ADDRESS.of())
     return step.take(UndoAction.REVERT, *notes)
+
+
+def changes_pod_security(namespace: UndoStep, workload: UndoStep) -> bool:
+    """Whether the first step is meant to give the workload's namespace another level."""
+    place = namespace.place
+    if (place.qualified_resource, place.name) != ("namespaces", workload.place.namespace):
+        return False
+    old = get_string(namespace.wanted, "metadata", "labels", _ENFORCED_LEVEL)
+    current = get_string(namespace.live, "metadata", "labels", _ENFORCED_LEVEL)
+    return bool(namespace.wanted) and old != current
 
 
 def _plan_removal(step: UndoStep, *, created: bool) -> UndoStep:

@@ -36,6 +36,18 @@ def get_pod_spec(pod_or_workload: JsonObject) -> JsonObject:
     return get_mapping(spec, "template", "spec") or spec
 
 
+def identify_workload(pod: JsonObject) -> tuple[str, str]:
+    """The kind and the name of the pod's workload."""
+    for owner in get_list(pod, "metadata", "ownerReferences"):
+        if not owner.get("controller"):
+            continue
+        template_hash = get_string(pod, "metadata", "labels", "pod-template-hash")
+        if owner["kind"] == "ReplicaSet" and template_hash:
+            return "Deployment", owner["name"].removesuffix(f"-{template_hash}")
+        return owner["kind"], owner["name"]
+    return "", ""
+
+
 def list_ordinals(stateful_set: JsonObject) -> range:
     start = get_mapping(stateful_set, "spec", "ordinals").get("start", 0)
     return range(start, start + get_mapping(stateful_set, "spec").get("replicas", 1))

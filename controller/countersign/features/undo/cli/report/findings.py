@@ -37,6 +37,13 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
         terminal.print_line(style_yellow(line))
 
 
+def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
+    """The user reads this before the question, and the command only at the end."""
+    if any(note.cause.needs_administrator for step in plan.steps for note in step.obstacles):
+        line = "A cluster administrator can undo what you may not, also after you have undone the rest."
+        terminal.print_line(style_yellow(line))
+
+
 def _describe_steps(cause: str, findings: Sequence[UndoFinding]) -> Iterator[str]:
     if len(findings) == 1:
         yield _add_detail(f"Cannot undo {findings[0].subject}, because {cause}", findings[0].detail)

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
+from countersign.features.undo.cli.plan.outages import Outages
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -17,7 +18,6 @@ from countersign.features.undo.cli.report.deletions import (
     format_volume_lines,
 )
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.times import format_time
@@ -30,7 +30,16 @@ _ADDED: Final = {
     JoinReason.NAMESPACE_OF_DISK: "a restored PVC needs it",
 }
 """Why an object is in the plan although nobody asked for it, where no note of its step says so."""
+_STOP: Final = "stop and recreate"
+_DELETE_YOURSELF: Final = "delete yourself"
+_HIGHLIGHTED: Final = (UndoAction.STAYS.value, _STOP, _DELETE_YOURSELF)
 _Row = tuple[str, Sequence[Part]]
+
+
+class _Item(NamedTuple):
+    action: str
+    name: str
+    note: str
 
 
 class PlanDetails(NamedTuple):
@@ -42,64 +51,76 @@ class PlanDetails(NamedTuple):
     """The executed change requests. They and `records` say who has approved the changes."""
     volumes: Mapping[str, JsonObject]
     """The volumes of the one deletion that the user has named."""
+    outages: Outages
 
 
 def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
     """Prints a table of the steps that write, or that leave their object alone by design.
 
+    It also names the workloads and pods that must stop.
+
     If the user has named a deletion or disks, it prints a summary instead. That names only the
     objects that need a note, such as what the plan adds to the deletion.
     """
-    steps = [step for step in plan.steps if step.writes or _is_left_alone(step)]
-    notes = {step.place: _explain_step(step, selection, plan, details) for step in steps}
+    items = list(_list_items(selection, plan, details))
     if selection.kind is not SelectionKind.CHANGES:
         title = "retained disks"
         if selection.kind is SelectionKind.DELETION:
             title = selection.records[0].target_description
         terminal.print_line(style_bold(f"Restore {title}"))
         summary = _summarize(selection, plan, details)
-        terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(plan, steps, notes)))])
-    elif steps:
-        terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(_build_rows(plan, steps, notes)))
+        terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(items)))])
+    elif items:
+        terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(_build_rows(items)))
     if plan.has_work and any(cause.always for cause in selection.causes):
         warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
         terminal.print_line(style_yellow(warning))
 
 
-def _build_rows(
-    plan: Plan, steps: Sequence[UndoStep], notes: Mapping[ObjectLocation, str]
-) -> Iterator[Sequence[Part]]:
+def _list_items(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Item]:
+    outages = details.outages
+    for step in plan.steps:
+        is_stopped = step.place in outages.workloads
+        if not (is_stopped or step.writes or _is_left_alone(step)):
+            continue
+        action = step.action.value
+        notes = [_explain_step(step, selection, plan, details)]
+        if is_stopped:
+            action = _STOP
+            notes.insert(0, "its pods are deleted, so it is down meanwhile")
+        if step.place in outages.unchecked:
+            notes.append("you must delete any other pods that use it, which undo cannot list")
+        yield _Item(action, plan.names.describe(step.place), "; ".join(filter(None, notes)))
+    for pod, claim in sorted(outages.pods.items()):
+        note = f"it uses {plan.names.describe(claim)}, so undo prints the command, and waits two minutes for you"
+        yield _Item(_DELETE_YOURSELF, f"Pod {pod.namespaced_name}", note)
+
+
+def _build_rows(items: Sequence[_Item]) -> Iterator[Sequence[Part]]:
     previous = ""
-    for step in steps:
-        action = step.action.value if step.writes else style_yellow(step.action.value)
-        note = notes[step.place]
+    for action, name, note in items:
         yield (
-            action,
-            plan.names.describe(step.place),
+            style_yellow(action) if action in _HIGHLIGHTED else action,
+            name,
             "likewise" if note and note == previous else note,
         )
         previous = note
 
 
-def _group_notes(
-    plan: Plan, steps: Sequence[UndoStep], notes: Mapping[ObjectLocation, str]
-) -> Iterator[str]:
+def _group_notes(items: Sequence[_Item]) -> Iterator[str]:
     """Yields a line for each note, with the objects that share it."""
     groups = defaultdict(list)
-    for step in steps:
-        action = "" if step.action is UndoAction.RESTORE else step.action.value
-        if note := "; ".join(filter(None, (action, notes[step.place]))):
-            groups[note].append(plan.names.describe(step.place))
+    for item in items:
+        action = "" if item.action == UndoAction.RESTORE.value else item.action
+        if note := "; ".join(filter(None, (action, item.note))):
+            groups[note].append(item.name)
     for note, names in groups.items():
         yield f"{', '.join(names)}: {note}"
 
 
 def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
     record = selection.records[0]
-    lost = list(record.kinds_not_copied)
-    if selection.kind is SelectionKind.DISKS:
-        lost.append("everything else, such as workloads and Secrets")
-    else:
+    if selection.kind is not SelectionKind.DISKS:
         entries = (change.entry for change in plan.changes)
         age = describe_time_since_deletion(record, entries, details.volumes, details.now)
         yield "Deleted", [f"{age} by {record.requester}"]
@@ -108,8 +129,11 @@ def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterat
     lines = _list_contents(selection.records, contents)
     if added := sum(step.writes for step in plan.steps) - sum(step.writes for step in contents):
         lines.append(f"{format_count(added, 'object')} from other deletions (see below)")
-    yield "Restores", lines
-    yield "Not restorable", list(map(style_red, lost))
+    is_refused = not plan.has_work and any(step.obstacles for step in plan.steps)
+    yield "Restores", ["nothing (see below)"] if is_refused else lines
+    if selection.kind is SelectionKind.DISKS:
+        yield "Not included", [style_yellow("everything else, such as workloads and Secrets")]
+    yield "Not restorable", list(map(style_red, record.kinds_not_copied))
     yield "Retained until", [format_time(min(selected.until for selected in selection.records))]
 
 

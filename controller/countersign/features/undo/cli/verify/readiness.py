@@ -16,6 +16,7 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.needs import list_needs
 from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import identify_workload
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
 from countersign.features.undo.cli.read.object_names import ObjectNames
@@ -29,7 +30,6 @@ from countersign.features.undo.cli.verify.rollouts import (
     WORKLOADS,
     describe_unfinished_rollout,
     find_cause,
-    identify_workload,
     index_warnings,
 )
 from countersign.features.undo.cli.verify.steps import StepResult

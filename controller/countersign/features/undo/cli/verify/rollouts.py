@@ -90,18 +90,6 @@ def find_cause(
     return ""
 
 
-def identify_workload(pod: JsonObject) -> tuple[str, str]:
-    """The kind and the name of the pod's workload."""
-    for owner in get_list(pod, "metadata", "ownerReferences"):
-        if not owner.get("controller"):
-            continue
-        template_hash = get_string(pod, "metadata", "labels", "pod-template-hash")
-        if owner["kind"] == "ReplicaSet" and template_hash:
-            return "Deployment", owner["name"].removesuffix(f"-{template_hash}")
-        return owner["kind"], owner["name"]
-    return "", ""
-
-
 def index_warnings(events: Sequence[JsonObject]) -> dict[str, str]:
     """The latest warning about each object, by its UID."""
     warnings = {}

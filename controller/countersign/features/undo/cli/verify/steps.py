@@ -3,7 +3,7 @@
 If the new plan still has something to write, the step has not worked.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient
@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.autoscalers import (
 )
 from countersign.features.undo.cli.plan.compare import compare_with_recreated
 from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
-from countersign.features.undo.cli.plan.objects import plan_undo_step
+from countersign.features.undo.cli.plan.objects import changes_pod_security, plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.object_names import ObjectNames
@@ -65,13 +65,17 @@ def verify_steps(
     return results
 
 
-def explain_obstacles(steps: Iterable[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
+def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
     """Yields a finding for each step that has obstacles. The last remedy is the most specific."""
+    skipped = [step for step in steps if step.obstacles and not step.place.namespace]
     for step in steps:
         if not step.obstacles:
             continue
         cause, _, detail = describe_notes(step.obstacles, names).partition(": ")
         advice = max(reversed(step.obstacles), key=lambda note: bool(note.cause.remedy)).cause
+        is_denied = advice is StepCause.PODS_DENIED
+        if is_denied and any(changes_pod_security(other, step) for other in skipped):
+            advice = StepCause.WITH_NAMESPACE  # It has no remedy, since the namespace's is enough.
         yield UndoFinding(
             names.describe(step.place),
             FindingCause.NOT_UNDONE,

@@ -1,0 +1,205 @@
+"""Takes out of a plan the steps that are known to fail, so that the plan does not promise them.
+
+These are the steps that the user's roles do not allow, and those that depend on a skipped step.
+The user gets the rest. The functions raise KubectlError.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from countersign.features.undo.cli.apply.order import Stage, find_missing_prerequisite, find_stage
+from countersign.features.undo.cli.apply.records import find_usable_approvals, locate_record
+from countersign.features.undo.cli.apply.writer import is_lost_unless_saved, overwrites
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.outages import list_recreated
+from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.volumes import (
+    find_retaining_record,
+    list_replaced_with_claims,
+    needs_old_volume,
+)
+from countersign.features.undo.cli.read.live import read_live_objects, read_username
+from countersign.features.undo.cli.read.permissions import Permission, build_permission, find_denied
+from countersign.features.undo.cli.read.presence import select_present
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import must_store_history_in_secret
+from countersign.kube.document import get_uid
+
+_Requirement = tuple[Permission, StepNote]
+"""A permission that a step needs, and the step's obstacle without it."""
+
+
+class FeasiblePlan(NamedTuple):
+    plan: Plan
+    may_save: bool
+    """Whether the user may write to the history."""
+
+
+def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) -> FeasiblePlan:
+    """A ServiceAccount may be an agent, which is told whom to ask when it is denied (dialog.py)."""
+    required = _list_requirements(context, selection, plan)
+    needed = {permission for own in required.values() for permission, _ in own}
+    needed.update(map(_build_annotating, plan.records))
+    saving = Permission("create", "", "configmaps", context.reader.store.namespace)
+    if plan.has_work:
+        needed.add(saving)
+    denied = find_denied(context.cluster, needed)
+    if denied and read_username(context.cluster).startswith("system:serviceaccount:"):
+        denied = set()
+    obstacles = {}
+    for place, own in required.items():
+        if notes := [note for permission, note in own if permission in denied]:
+            obstacles[place] = notes[0]
+    steps = _skip_dependents(_skip_denied(plan.steps, obstacles))
+    records = [record for record in plan.records if _is_still_undone(record, plan, steps, denied)]
+    return FeasiblePlan(plan._replace(steps=steps, records=records), saving not in denied)
+
+
+def _list_requirements(
+    context: Context, selection: Selection, plan: Plan
+) -> dict[ObjectLocation, list[_Requirement]]:
+    """For each step, the requirement that best explains a denial comes first."""
+    recreated = {step.place for step in list_recreated(plan.steps, replace=context.options.replace)}
+    approvals = _find_approvals(context, selection, plan)
+    required = {}
+    for step in plan.steps:
+        is_recreated = step.place in recreated
+        own = []
+        if StepCause.CLAIM_TAKEN in step.causes:  # Its remedy is a run that does these.
+            why = StepCause.MAY_NOT_REPLACE.of()
+            own.append((build_permission("delete", step.place), why))
+        elif step.writes or is_recreated:
+            own += map(_require_ending, approvals.get(step.place, ()))
+            own += _require_writing(context, step, is_recreated=is_recreated)
+            own += _require_saving(context, step, is_recreated=is_recreated)
+        required[step.place] = own
+    return required
+
+
+def _find_approvals(
+    context: Context, selection: Selection, plan: Plan
+) -> dict[ObjectLocation, list[DeletionRecord]]:
+    """Returns for each write the approved deletions that it undoes, or that could undo it again.
+
+    Such a write is made only together with the end of that approval.
+    """
+    approved = [record for record in plan.records if record.kind is RecordKind.APPROVED]
+    writes = [step for step in plan.steps if step.writes]
+    usable: dict[str, list[DeletionRecord]] = {}
+    for record in find_usable_approvals(context.records):
+        usable.setdefault(record.target_uid, []).append(record)
+    namespaces = {}
+    if usable:
+        live = select_present(read_live_objects(context.cluster, plan.namespaces))
+        namespaces = {place.name: get_uid(document) for place, document in live.items()}
+    found = {}
+    for step in writes:
+        own = [record for record in approved if _is_part_of(step, record)]
+        if selection.kind is SelectionKind.DELETION:  # The other steps only serve that deletion.
+            own = list(approved)
+        for uid in filter(
+            None, (get_uid(step.live), namespaces.get(step.place.effective_namespace))
+        ):
+            own += usable.get(uid, ())
+        found[step.place] = own
+    return found
+
+
+def _require_ending(record: DeletionRecord) -> _Requirement:
+    return _build_annotating(record), StepCause.MAY_NOT_END.of(record.name)
+
+
+def _require_writing(
+    context: Context, step: UndoStep, *, is_recreated: bool
+) -> Iterator[_Requirement]:
+    record = find_retaining_record(context.records, step) if needs_old_volume(step) else None
+    if record:
+        yield _build_annotating(record), StepCause.MAY_NOT.of("restore retained volumes")
+    verbs = ["update"]
+    if is_recreated:
+        verbs = ["delete", "create"]
+    elif step.action is UndoAction.RESTORE:
+        verbs = ["create"]
+    elif step.action is UndoAction.DELETE:
+        verbs = ["delete"]
+    elif step.action is UndoAction.BIND:
+        verbs = []
+    for verb in verbs:
+        permission = build_permission(verb, step.place)
+        yield permission, StepCause.MAY_NOT.of(permission.describe())
+
+
+def _require_saving(
+    context: Context, step: UndoStep, *, is_recreated: bool
+) -> Iterator[_Requirement]:
+    is_precious = is_recreated or (overwrites(step) and is_lost_unless_saved(step))
+    if context.options.accept_loss or not (is_precious and context.reader.store.is_on):
+        return
+    history = context.reader.store.namespace
+    permissions = [Permission("create", "", "configmaps", history)]
+    if must_store_history_in_secret(step.place):
+        permissions.append(Permission("create", "", "secrets", history))
+    if is_recreated:  # Finding what it owns takes a list of every kind. Most roles lack this one.
+        permissions.append(Permission("list", "", "secrets", step.place.namespace))
+    for permission in permissions:
+        yield permission, StepCause.MAY_NOT_SAVE.of(permission.describe())
+
+
+def _build_annotating(record: DeletionRecord) -> Permission:
+    return build_permission("patch", locate_record(record))
+
+
+def _is_part_of(step: UndoStep, record: DeletionRecord) -> bool:
+    return any(record.includes(change.entry) for change in step.changes)
+
+
+def _skip_denied(
+    steps: Sequence[UndoStep], denials: Mapping[ObjectLocation, StepNote]
+) -> list[UndoStep]:
+    """PVCs are replaced together with their workloads, and a Helm upgrade is reverted as a whole."""
+    writes = {step.place for step in steps if step.writes}
+    obstacles = {place: note for place, note in denials.items() if place in writes}
+    group = [step.place for step in list_replaced_with_claims(steps)]
+    if notes := [denials[place] for place in reversed(group) if place in denials]:
+        obstacles = dict.fromkeys(writes.intersection(group), notes[0]) | obstacles
+    skipped = []
+    for step in skip_with_whole_upgrades(steps, obstacles):
+        if StepCause.CLAIM_TAKEN in step.causes and step.place in denials:
+            skipped.append(step.skip(*step.obstacles, denials[step.place]))
+        else:
+            skipped.append(step)
+    return skipped
+
+
+def _skip_dependents(steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """Skips what the applier would skip because of the steps that cannot be taken (order.py)."""
+    failed = {step.place: step for step in steps if step.action is UndoAction.CANNOT}
+    if not failed:
+        return list(steps)
+    for stage in Stage:
+        earlier = list(failed.values())
+        for step in steps:
+            if not step.writes or find_stage(step) is not stage:
+                continue
+            if missing := find_missing_prerequisite(step, earlier):
+                failed[step.place] = step.skip(missing)
+    return [failed.get(step.place, step) for step in steps]
+
+
+def _is_still_undone(
+    record: DeletionRecord, plan: Plan, steps: Sequence[UndoStep], denied: set[Permission]
+) -> bool:
+    """Whether the operator is still asked to act on the record, now that only `steps` are left.
+
+    If the user may not ask, and no step says so, the record stays, and `check_permission` fails.
+    """
+    if _build_annotating(record) in denied:
+        return not (record.restoring_into or any(step.obstacles for step in steps))
+    had_writes = any(step.writes and _is_part_of(step, record) for step in plan.steps)
+    has_writes = any(step.writes and _is_part_of(step, record) for step in steps)
+    return has_writes or not (denied and had_writes)

@@ -1,0 +1,91 @@
+"""Finds what must stop so that a plan can be applied. The user reads it before the question."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.volumes import list_replaced_with_claims
+from countersign.features.undo.cli.read.claims import identify_workload, mounts_claim
+from countersign.features.undo.cli.read.live import list_all_pages
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import JsonObject, get_mapping, get_name, get_string, is_terminating
+
+_IMMUTABLE_FIELDS: Final = {
+    "daemonsets.apps": "selector",
+    "deployments.apps": "selector",
+    "jobs.batch": "template",
+}
+
+
+class Outages(NamedTuple):
+    workloads: frozenset[ObjectLocation]
+    """`--replace` deletes these, and creates them again."""
+    pods: Mapping[ObjectLocation, ObjectLocation]
+    """The other pods that keep a PVC from going, each with that PVC. The user must delete them."""
+    unchecked: Sequence[ObjectLocation]
+    """The PVCs that must go, and whose pods cannot be listed."""
+
+
+def find_outages(cluster: KubectlClient, steps: Sequence[UndoStep], *, replace: bool) -> Outages:
+    stopped = [step for step in list_recreated(steps, replace=replace) if not step.is_claim]
+    claims: dict[str, list[ObjectLocation]] = {}
+    for step in steps:
+        if step.is_claim and step.live and step.action in (UndoAction.RESTORE, UndoAction.REPLACE):
+            claims.setdefault(step.place.namespace, []).append(step.place)
+    pods = {}
+    unchecked = []
+    for namespace, places in claims.items():
+        collection = ObjectLocation("", "v1", "pods", namespace, "")
+        try:
+            listed = list(list_all_pages(cluster, collection.collection_path))
+        except KubectlError:
+            unchecked += places
+            continue
+        for pod in _select_remaining_pods(listed, namespace, stopped):
+            if claim := next((place for place in places if mounts_claim(pod, place)), None):
+                pods[collection._replace(name=get_name(pod))] = claim
+    return Outages(frozenset(step.place for step in stopped), pods, unchecked)
+
+
+def list_recreated(steps: Sequence[UndoStep], *, replace: bool) -> list[UndoStep]:
+    """The workloads and PVCs that `--replace` deletes. It updates other workloads in place."""
+    recreated = {step.place: step for step in list_replaced_with_claims(steps)}
+    for step in steps:
+        field = _IMMUTABLE_FIELDS.get(step.place.qualified_resource)
+        if not (field and replace and step.action is UndoAction.REPLACE):
+            continue
+        if get_mapping(step.wanted, "spec", field) != get_mapping(step.live, "spec", field):
+            recreated[step.place] = step
+    return list(recreated.values())
+
+
+def count_stopped_as_replaced(steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """A workload that is recreated only for its PVC is counted as restored, and not as unchanged.
+
+    Do not apply the result: if the PVC is not replaced, that workload must be left alone.
+    """
+    stopped = {step.place for step in list_replaced_with_claims(steps)}
+    counted = []
+    for step in steps:
+        # The changes of a live object cannot be checked against its successor.
+        is_unchanged = step.action is UndoAction.NOTHING and (step.recreates or not step.changes)
+        is_counted = is_unchanged and step.place in stopped
+        counted.append(step.take(UndoAction.REPLACE) if is_counted else step)
+    return counted
+
+
+def _select_remaining_pods(
+    pods: Sequence[JsonObject], namespace: str, stopped: Sequence[UndoStep]
+) -> list[JsonObject]:
+    """Returns the pods that have a node, and that do not go by themselves or with a workload."""
+    workloads = set()
+    for step in stopped:
+        if step.place.namespace == namespace:
+            workloads.add((get_string(step.live, "kind"), step.place.name))
+    remaining = []
+    for pod in pods:
+        is_going = is_terminating(pod) or identify_workload(pod) in workloads
+        if get_string(pod, "spec", "nodeName") and not is_going:
+            remaining.append(pod)
+    return remaining
