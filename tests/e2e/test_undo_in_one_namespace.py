@@ -36,6 +36,19 @@ def test_person_on_call_undoes_changes_in_their_namespace_only(cluster, tmp_path
         "mode": "safe"
     }
 
+    settings = path("configmaps", "settings", namespace=shop)
+    cluster.patch("kiro", settings, {"data": {"mode": "fast"}}).passed()
+    cluster.create(
+        "kiro", path("configmaps", namespace=shop), manifest("ConfigMap", "new")
+    ).passed()
+    waiting.until(
+        lambda: f"{shop}/new" in person.run(f"kubectl countersign changes -n {shop}").text,
+        "the creation was to be listed",
+    )
+    ran = person.run(f"kubectl countersign undo --by kiro -n {shop} --created --yes")
+    assert (ran.code, cluster.api.get(settings)["data"]) == (1, {"mode": "safe"}), ran.text
+    assert f"because you may not delete configmaps in namespace {shop}" in ran.text
+
     ran = person.run(f"kubectl countersign undo --by kiro -n {other} --yes")
     assert ran.code == 1, ran.text
     assert not cluster.api.exists(path("configmaps", "settings", namespace=other))

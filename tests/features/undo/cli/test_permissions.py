@@ -71,7 +71,7 @@ def test_approved_deletion_is_left_to_an_administrator(on_call, names):
     on_call.refused[record] = KubectlError(FORBIDDEN, FORBIDDEN)
     status, said = undo_three_times(on_call, *names)
     assert (status, on_call.read(web)) == (1, {})
-    assert f"you may not end the approval of its deletion: {record}" in said
+    assert f"you may not end the approval that covers its deletion: {record}" in said
 
 
 def test_nothing_returns_into_a_namespace_whose_deletion_stays_approved(on_call):

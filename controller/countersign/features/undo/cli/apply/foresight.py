@@ -196,10 +196,11 @@ def _is_still_undone(
 ) -> bool:
     """Whether the operator is still asked to act on the record, now that only `steps` are left.
 
-    If the user may not ask, and no step says so, the record stays, and `check_permission` fails.
+    If the user may not end an approval, and no step says so, `check_permission` must fail for it.
     """
     if _build_annotating(record) in denied:
-        return not (record.restoring_into or any(step.obstacles for step in steps))
+        is_open = record.kind is RecordKind.APPROVED and not record.restoring_into
+        return is_open and not any(step.obstacles for step in steps)
     had_writes = any(step.writes and _is_part_of(step, record) for step in plan.steps)
     has_writes = any(step.writes and _is_part_of(step, record) for step in steps)
     return has_writes or not (denied and had_writes)

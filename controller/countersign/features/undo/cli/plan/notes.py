@@ -176,7 +176,7 @@ class StepCause(Enum):
     # What the user's roles do not allow (apply/foresight.py)
     MAY_NOT = "you may not {}", _AS_ADMINISTRATOR, Rerun.SAME
     MAY_NOT_END = (
-        "you may not end the approval of its deletion: {}",
+        "you may not end the approval that covers its deletion: {}",
         _AS_ADMINISTRATOR,
         Rerun.SAME,
     )

@@ -72,7 +72,7 @@ def _list_names_in_rules(cluster: KubectlClient, namespaces: Iterable[str]) -> s
     """The review needs a namespace, and includes the cluster-wide rules for any."""
     review = partial(_create_review, cluster, "SelfSubjectRulesReview")
     calls = [partial(review, {"namespace": namespace or "default"}) for namespace in namespaces]
-    names = set()
+    names: set[str] = set()
     for answer in run_concurrently(*calls):
         for rule in get_list(answer, "resourceRules"):
             names.update(get_list(rule, "resourceNames"))
