@@ -38,9 +38,7 @@ def test_person_on_call_undoes_changes_in_their_namespace_only(cluster, tmp_path
 
     settings = path("configmaps", "settings", namespace=shop)
     cluster.patch("kiro", settings, {"data": {"mode": "fast"}}).passed()
-    cluster.create(
-        "kiro", path("configmaps", namespace=shop), manifest("ConfigMap", "new")
-    ).passed()
+    cluster.api_as("kiro").create(path("configmaps", namespace=shop), manifest("ConfigMap", "new"))
     waiting.until(
         lambda: f"{shop}/new" in person.run(f"kubectl countersign changes -n {shop}").text,
         "the creation was to be listed",
