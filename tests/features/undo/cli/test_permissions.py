@@ -157,6 +157,7 @@ def test_other_denial_does_not_advise_roles_that_the_user_may_have(shop):
 
 @pytest.mark.parametrize("reverts", [False, True])
 def test_nothing_forbids_the_command_that_comes_next(on_call, reverts):
+    on_call.errors["create", STORE] = FORBIDDEN
     web = on_call.create(build("Deployment", "web", spec={"replicas": 1}))
     if reverts:
         on_call.update(web, spec={"replicas": 2})
