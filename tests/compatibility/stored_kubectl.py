@@ -75,6 +75,8 @@ class Cluster:
         query = parse_qs(address.query)
         if address.path.endswith("/selfsubjectreviews"):
             return self.answer(["auth", "whoami"], {})
+        if address.path.endswith("/selfsubjectaccessreviews"):
+            return {"status": {"allowed": True}}
         if discovery := self.select("apiresourcelists", names=[address.path]):
             return discovery[0]
         steps = address.path.split("/")[3 if url.startswith("/api/") else 4 :]
