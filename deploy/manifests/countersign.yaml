@@ -782,6 +782,8 @@ rules:
 - {apiGroups: [kube-countersign.dev], resources: [agentidentities, changerequests, protectedenvironments], verbs: [get, list]}
 # To see which steps would give an agent more permissions.
 - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
+# To see which CRDs are terminating, so that `undo` does not start their operator.
+- {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [list]}
 ---
 # `suspend`, `changes`, and `undo` of all but Secrets, roles, bindings and custom resources, in all namespaces (docs/operations/undo.md). Nobody is bound to it.
 # It amounts to cluster-admin, because it creates workloads in Countersign's namespace too. Prefer the roles above.

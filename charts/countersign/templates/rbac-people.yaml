@@ -123,6 +123,8 @@ rules:
 - {apiGroups: [kube-countersign.dev], resources: [agentidentities, changerequests, protectedenvironments], verbs: [get, list]}
 # To see which steps would give an agent more permissions.
 - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterrolebindings, clusterroles, rolebindings, roles], verbs: [list]}
+# To see which CRDs are terminating, so that `undo` does not start their operator.
+- {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [list]}
 {{- range list .Release.Namespace (printf "%s-history" (trunc 55 .Release.Namespace)) }}
 ---
 # Reads the records of retained deletions, or the history's entries, of all namespaces. It reads no Secret.

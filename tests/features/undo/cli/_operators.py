@@ -2,7 +2,7 @@
 
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.history.entry import UNKNOWN_USER
-from countersign.kube.document import get_owner_uids, get_uid
+from countersign.kube.document import get_owner_uids, get_uid, is_terminating
 from countersign.kube.times import render_time
 from tests.features.undo.cli._deletions import attempt, delete
 from tests.features.undo.cli._history import (
@@ -16,6 +16,7 @@ from tests.features.undo.history._recorded import COLLECTOR
 
 CRD = "crd/ledgers.example.com"
 HELD = {"finalizers": ["example.com/delete-the-database"]}
+NOTHING_REMAINS = {"status": "False", "message": "All content successfully removed"}
 PODS = {"app": "operator"}
 SERVICE = {"service": {"namespace": "shop", "name": "operator"}}
 RULE = {"apiGroups": ["example.com"], "resources": ["ledgers"], "verbs": ["get", "update"]}
@@ -83,7 +84,13 @@ class OperatorCluster(HistoryCluster):
     def send_raw_request(self, verb, path, document=None):
         if path.startswith("/apis/example.com") and not self.read(build_definition()):
             raise KubectlError(NOT_SERVED, NOT_SERVED)
-        return super().send_raw_request(verb, path, document)
+        found = super().send_raw_request(verb, path, document)
+        if path == "/apis/example.com/v1":
+            verbs = ["delete", "deletecollection", "get", "list", "watch"]
+            if not is_terminating(self.read(build_definition())):
+                verbs += ["create", "patch", "update"]
+            return {"resources": [kind | {"verbs": verbs} for kind in found["resources"]]}
+        return found
 
     def install(self, *, with_helm=False):
         metadata = annotate() if with_helm else None
@@ -172,6 +179,15 @@ class OperatorCluster(HistoryCluster):
         else:
             self.delete(definition, by="")
         return name
+
+    def doom_namespace(self, by="argo", conditions=(NOTHING_REMAINS,)):
+        """Deletes `bank`, whose slow pod keeps Kubernetes from deleting anything else in it."""
+        namespace = build("Namespace", "bank", "")
+        if by:
+            attempt(self, namespace, by)
+        ending = {"deletionTimestamp": render_time(self.now())}
+        self.update(namespace, by="", metadata=ending, status={"conditions": list(conditions)})
+        return self.create(build("Pod", "db-1", "bank", metadata=ending))
 
     def list_absent(self):
         return sorted(kind for kind, part in self.parts.items() if not self.read(part))

@@ -186,6 +186,24 @@ def prune_operator_and_object(cluster):
     return PRUNE
 
 
+def doom_object(cluster, by=""):
+    cluster.install()
+    cluster.add_ledger("bank", **HELD)
+    cluster.uninstall(keep=["CustomResourceDefinition", *ACCESS])
+    cluster.doom_namespace(by)
+    return PRUNE
+
+
+def doom_object_and_prune_its_deployer(cluster):
+    delete(cluster, cluster.create(build("Kustomization", "operator")))
+    return doom_object(cluster, "argo")
+
+
+def hide_definitions(cluster):
+    cluster.unreadable.add("customresourcedefinitions")
+    return strand_object_beside_its_role(cluster)
+
+
 @pytest.mark.parametrize(
     ("accident", "status"),
     [
@@ -205,6 +223,9 @@ def prune_operator_and_object(cluster):
         (strand_object, 1),
         (strand_object_beside_its_role, 1),
         (prune_operator_and_object, 1),
+        (doom_object, 1),
+        (doom_object_and_prune_its_deployer, 1),
+        (hide_definitions, 1),
     ],
 )
 def test_server_error_adds_no_write_and_no_success(play, accident, status):

@@ -9,12 +9,23 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._deletions import PRUNE, attempt, delete
 from tests.features.undo.cli._history import FORBIDDEN, build
-from tests.features.undo.cli._operators import CRD, HELD, RULE, OperatorCluster, build_definition
+from tests.features.undo.cli._operators import (
+    CRD,
+    HELD,
+    NOTHING_REMAINS,
+    RULE,
+    OperatorCluster,
+    build_definition,
+)
 from tests.features.undo.history._recorded import COLLECTOR
 
 DEFINITION = "CustomResourceDefinition"
 CLUSTER_SCOPED = [DEFINITION, "ClusterRole", "ClusterRoleBinding", "ValidatingWebhookConfiguration"]
 EVERYTHING = {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}
+OTHER_KIND = RULE | {"apiGroups": ["kafka.strimzi.io"], "resources": ["kafkas"]}
+OLDER_CHART = ["customresourcedefinitions"]
+NO_ROLES = ["clusterroles", "roles"]
+UNAVAILABLE = "Error from server (ServiceUnavailable): the server is unable to handle the request"
 RUNBOOK = "operations/stuck-deletion.md"
 
 
@@ -66,8 +77,10 @@ def count_sleeps(cluster, action=lambda _: None):
     return sleeps
 
 
-def act_on_call(cluster):
-    cluster.unreadable |= {"customresourcedefinitions", "ledgers", "clusterroles", "roles"}
+def act_on_call(cluster, hidden=()):
+    """The role lists CRDs, but gets none."""
+    cluster.unreadable |= {"ledgers", *hidden}
+    cluster.errors["get", "/customresourcedefinitions/"] = FORBIDDEN
     cluster.errors["create", "/countersign-history/"] = FORBIDDEN
 
 
@@ -197,10 +210,166 @@ def test_person_on_call_is_asked_if_the_accident_deleted_a_crd(
     assert ("--finish-deletions" in cluster.shown) != is_started
 
 
-def test_person_on_call_is_not_asked_because_of_another_accident(cluster, ledger):
+@pytest.mark.parametrize("hidden", [[], OLDER_CHART, NO_ROLES], ids=str)
+def test_person_on_call_is_asked_whoever_deleted_the_crd(cluster, ledger, hidden):
     strand_ledger(cluster)
-    act_on_call(cluster)
+    act_on_call(cluster, hidden)
+    assert is_held_back(cluster, answers=["y", "n"])
+    assert "finalizers of the ledgers.example.com, and you lack the permission" in cluster.shown
+
+
+@pytest.mark.parametrize(
+    ("rule", "hidden", "is_asked"),
+    [
+        (RULE, [], True),
+        (OTHER_KIND, [], False),
+        (EVERYTHING, [], False),
+        (OTHER_KIND, OLDER_CHART, False),
+        (EVERYTHING, OLDER_CHART, True),
+        (OTHER_KIND, NO_ROLES, False),
+    ],
+)
+def test_crd_that_is_stuck_for_months_matters_on_call_only_to_grants_that_reach_it(
+    cluster, ledger, rule, hidden, is_asked
+):
+    change(cluster, "ClusterRole", rules=[rule])
+    cluster.delete_definition("erin")
+    cluster.time += timedelta(days=90)
+    delete(cluster, cluster.parts["Deployment"])
+    act_on_call(cluster, hidden)
+    assert is_held_back(cluster) == is_asked
+
+
+@pytest.mark.parametrize("hidden", [[], OLDER_CHART], ids=str)
+def test_person_on_call_is_not_asked_about_a_crd_that_is_back(cluster, hidden):
+    delete(cluster, cluster.parts["Deployment"])
+    cluster.delete_definition()
+    cluster.create(build_definition())
+    act_on_call(cluster, hidden)
     assert not is_held_back(cluster)
+
+
+@pytest.mark.parametrize("rule", [RULE, OTHER_KIND])
+@pytest.mark.parametrize("deletes_namespace", [False, True])
+def test_person_on_call_is_asked_about_another_persons_object_or_namespace(
+    cluster, ledger, rule, deletes_namespace
+):
+    change(cluster, "ClusterRole", rules=[rule])
+    delete(cluster, cluster.parts["Deployment"])
+    if deletes_namespace:
+        cluster.doom_namespace("erin")
+    else:
+        begin_deletion(cluster, ledger, "erin")
+    act_on_call(cluster)
+    assert is_held_back(cluster) == (rule == RULE)
+    assert ("--finish-deletions" in cluster.shown) == (rule == RULE)
+
+
+@pytest.mark.parametrize(
+    "conditions",
+    [
+        [],
+        [NOTHING_REMAINS],
+        [{"status": "True", "message": "pods. has 1 resource instances"}],
+        [
+            {"status": "True", "message": "secrets. has 1 resource instances"},
+            {"status": "True", "type": "NamespaceDeletionContentFailure", "message": "no webhook"},
+        ],
+    ],
+    ids=["no conditions", "nothing named", "pods named", "deletion failed"],
+)
+def test_namespace_dooms_the_objects_that_its_conditions_do_not_name(cluster, ledger, conditions):
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.doom_namespace(conditions=conditions)
+    for options in ({"dry_run": True}, {}, {}):
+        assert is_held_back(cluster, **options)
+        assert "Namespace bank is waiting for its pods to stop: db-1." in cluster.shown
+        assert "they have finalizers: ledgers.example.com bank/db" in cluster.shown
+        assert RUNBOOK not in cluster.shown
+
+
+def test_object_is_still_doomed_between_its_last_pod_and_its_own_deletion(cluster, ledger):
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.delete(cluster.doom_namespace(), by="")
+    assert is_held_back(cluster)
+
+
+def test_runbook_is_named_if_the_pod_ends_during_the_wait(cluster, ledger):
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    pod = cluster.doom_namespace()
+
+    def end_pod(sleeps):
+        if sleeps == 10:
+            cluster.delete(pod, by="")
+            begin_deletion(cluster, ledger, COLLECTOR)
+
+    count_sleeps(cluster, end_pod)
+    assert is_held_back(cluster)
+    assert RUNBOOK in cluster.shown
+
+
+@pytest.mark.parametrize(("minutes_later", "is_doomed"), [(600, True), (-30, True), (-90, False)])
+def test_unrecorded_namespace_counts_unless_the_operator_outlasted_it_by_an_hour(
+    cluster, ledger, minutes_later, is_doomed
+):
+    cluster.time += timedelta(hours=2)
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.doom_namespace(by="")
+    began = render_time(cluster.time + timedelta(minutes=minutes_later))
+    cluster.update(build("Namespace", "bank", ""), by="", metadata={"deletionTimestamp": began})
+    cluster.time += timedelta(days=1)
+    assert is_held_back(cluster) == is_doomed
+
+
+def test_doomed_object_without_a_finalizer_holds_nothing_back(cluster):
+    cluster.add_ledger("bank")
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.doom_namespace()
+    assert not is_held_back(cluster)
+
+
+@pytest.mark.parametrize("failing", ["/apis/kafka.strimzi.io/v1", "/bank/kafkas"])
+@pytest.mark.parametrize("rule", [RULE, OTHER_KIND, EVERYTHING])
+def test_unreadable_kind_of_a_doomed_namespace_matters_only_to_grants_that_reach_it(
+    cluster, failing, rule
+):
+    change(cluster, "ClusterRole", rules=[rule])
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.doom_namespace()
+    cluster.errors["get", failing] = UNAVAILABLE
+    assert is_held_back(cluster) == (rule != RULE)
+    assert RUNBOOK not in cluster.shown
+
+
+@pytest.mark.parametrize("has_finalizer", [False, True])
+def test_custom_resource_waits_for_a_doomed_object_but_not_for_an_aggregated_api(
+    cluster, has_finalizer
+):
+    cluster.add_ledger("bank", **(HELD if has_finalizer else {}))
+    deployer = cluster.create(build("Kustomization", "tools"))
+    delete(cluster, deployer)
+    cluster.doom_namespace()
+    cluster.errors["get", "/apis/kafka.strimzi.io/v1"] = UNAVAILABLE
+    assert cluster.undo(**PRUNE, privileged=True) == int(has_finalizer)
+    assert bool(cluster.read(deployer)) != has_finalizer
+
+
+@pytest.mark.parametrize("has_finalizer", [False, True])
+def test_namespace_that_waits_for_a_pod_names_it_and_is_not_called_stuck(cluster, has_finalizer):
+    cluster.add_ledger("bank", **(HELD if has_finalizer else {}))
+    cluster.doom_namespace()
+    cluster.errors["get", "/bank/kafkas"] = UNAVAILABLE
+    assert cluster.undo("bank") == 1
+    assert "waiting for its pods to stop: db-1." in cluster.shown.partition("Cannot undo")[2]
+    for words in (RUNBOOK, "Still terminating", "failed", "Fix the error", "kubectl -n"):
+        assert words not in cluster.shown
+
+
+def test_approved_deletion_of_a_namespace_names_its_slow_pod(cluster):
+    name = cluster.approve_deletion(cluster.read(build("Namespace", "bank", "")))
+    cluster.doom_namespace(by="")
+    with pytest.raises(CountersignError, match=r"^Namespace bank is waiting for its pods.*db-1"):
+        cluster.undo(name)
 
 
 def test_stuck_deletion_is_explained_once_after_ten_seconds(cluster, ledger):

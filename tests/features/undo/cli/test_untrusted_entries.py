@@ -199,7 +199,7 @@ def test_approved_deletion_that_never_ends_does_not_stop_the_others(shop):
     shop.record("DELETE", stuck, {})
     shop.update(stuck, by="", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
     assert (shop.undo(), bool(shop.read(lost))) == (1, True)
-    assert "shop/stuck, because its step failed: Timed out" in shop.shown
+    assert "shop/stuck, because its deletion must end first: Timed out" in shop.shown
     assert shop.get_objects_by_name("configmaps")[record]["metadata"]["annotations"] == {}
 
 

@@ -15,7 +15,7 @@ from countersign.features.undo.cli.select.arguments import select
 from countersign.features.undo.cli.select.causes import add_causes, explain_unselected_deletions
 from countersign.features.undo.cli.select.deletions import build_scope_of_records
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.stuck import STUCK_ADVICE, explain_stuck_deletion
+from countersign.features.undo.cli.verify.stuck import advise_on, explain_stuck_deletion
 from countersign.features.undo.cli.waiting import (
     DeletionStuckError,
     wait_for_entries,
@@ -69,7 +69,8 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
             if selection.kind is not SelectionKind.CHANGES:
                 if isinstance(error, DeletionStuckError):
                     stuck = explain_stuck_deletion(context, error.held)
-                    raise CountersignError(f"{stuck.description}\n{STUCK_ADVICE}") from None
+                    advice = advise_on(error.held)
+                    raise CountersignError(f"{stuck.description}\n{advice}") from None
                 raise
             for entry in entries:
                 if record.target_uid in (entry.uid, entry.namespace_uid):

@@ -13,6 +13,7 @@ from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.blockers import (
+    explain_awaited_pods,
     explain_blocked_deletions,
     list_blocking_pods,
 )
@@ -50,6 +51,8 @@ class DeletionStuckError(CountersignError):
         self.held = held
 
     def __str__(self) -> str:
+        if all(found.is_doomed for found in self.held):
+            return "Its namespace is still terminating."
         return "It is part of a deletion that finalizers hold."
 
 
@@ -70,7 +73,7 @@ def _wait_for_deletion(
         remains = list_remains()
         if remains and next(polls) % _POLLS_BETWEEN_CHECKS == 0:
             earlier = name_held_objects(held)
-            held = HeldObjectReader(cluster).list_behind(remains)
+            held = HeldObjectReader(cluster).list_awaited(remains)
             is_unchanged = held and name_held_objects(held) == earlier
             if is_unchanged and not Operators(cluster, {}).may_all_be_finalized(held, context.now):
                 raise DeletionStuckError(held)
@@ -87,22 +90,35 @@ def _wait_for_deletion(
     except WaitTimeoutError:
         if held:
             raise DeletionStuckError(held) from None
+        if pods := " ".join(explain_awaited_pods(cluster, remains)):
+            raise WaitTimeoutError(
+                f"{pods} Run the same command again once they are gone."
+            ) from None
         raise
 
 
 def wait_for_blockers(context: Context, plan: Plan) -> bool:
-    """Returns True if held objects blocked the plan, and their operator has finished with them."""
+    """Returns True if held objects blocked the plan, and it is out of date after the wait.
+
+    That is so if their operator has finished with them, or if the doomed ones are terminating now.
+    """
+    cluster = context.cluster
     places = {held.place for held in plan.blockers.held if held.unreadable is None}
     if not places:
         return False
     places.update(step.place for step in plan.steps if StepCause.AWAITS_FINALIZERS in step.causes)
+    doomed = {held.place for held in plan.blockers.held if held.is_doomed}
 
     def list_remains() -> list[JsonObject]:
-        live = select_present(read_live_objects(context.cluster, places))
-        return list(filter(is_terminating, live.values()))
+        live = select_present(read_live_objects(cluster, places))
+        homes = {place.namespace for place in doomed & live.keys()}
+        found = [*live.values(), *get_existing_objects(cluster, "namespaces", homes)]
+        return list(filter(is_terminating, found))
 
     try:
         _wait_for_deletion(context, list_remains)
+    except DeletionStuckError as error:
+        return any(held.place in doomed and not held.is_doomed for held in error.held)
     except CountersignError:
         return False
     return True

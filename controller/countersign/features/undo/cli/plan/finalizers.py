@@ -9,7 +9,7 @@ The *accident* is the plan's deletions, with all that the same users deleted in 
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
@@ -34,7 +34,7 @@ from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import get_list, get_mapping, get_string
-from countersign.rbac.evaluate import Grant
+from countersign.rbac.evaluate import ANY, Grant
 
 _LONG_AFTER: Final = timedelta(hours=1)
 """What ran beside a held object for so long is not its operator.
@@ -69,7 +69,7 @@ def hold_back_operators(
     checked = []
     for step in steps:
         is_open = step.deletions and step.action is not UndoAction.NOTHING
-        held = reader.list_behind([step.live]) if is_open else []
+        held = reader.list_awaited([step.live]) if is_open else []
         blocking.update(held)
         checked.append(step.skip(StepCause.AWAITS_FINALIZERS.of()) if held else step)
     obstacles = {}
@@ -101,10 +101,12 @@ def _find_dangers(
         return {}
     accident, nearby = _list_deletions(context, draft)
     own = reader.list_behind_deletions(accident)
-    others = []
+    others: list[HeldObject] = []
     if may_have_grants:
-        others = reader.list_behind_definitions(context.now) + reader.list_behind_deletions(nearby)
-        others = [held for held in others if not _is_hidden(held)]
+        first_stop = min(_get_stop_time(step, context.now) for step in starters)
+        others += reader.list_behind_definitions(context.now)
+        others += reader.list_behind_namespaces(first_stop - _LONG_AFTER, context.now)
+        others += reader.list_behind_deletions(nearby)
     dangers = {}
     for step in starters:
         if danger := _judge_step(step, grants[step.place], own, others, unknown_rbac):
@@ -123,14 +125,15 @@ def _judge_step(
 
     1. The step's `grants` reach a held object. A custom resource may deploy any operator, so it
        reaches all of the accident's.
-    2. RBAC is unknown. If it is only hidden, that matters for workloads, and for the accident.
+    2. RBAC is unknown. If it is only hidden, a workload counts as having a wildcard.
     """
+    everything = (*own, *others)
     # 1.
     reached = []
     if grants:
-        reached = [held for held in (*own, *others) if _reaches(step, grants, held)]
+        reached = [held for held in everything if _reaches(step, grants, held)]
     if is_custom_resource_group(step.place.group):
-        reached += [held for held in own if not _is_hidden(held)]
+        reached += [held for held in own if not (_is_hidden(held) or _is_silent_group(held))]
     if seen := [held for held in reached if held.unreadable is None]:
         return _Danger(seen)
     if reached:
@@ -139,18 +142,29 @@ def _judge_step(
     if unknown_rbac is None:
         return None
     if not unknown_rbac.is_denied:
-        reached = [*own, *others]
+        reached = list(everything)
     elif _is_workload(step):
-        reached = list(own)
+        reached = [held for held in everything if not _has_outlasted(step, held)]
     return _Danger(reached, unknown_rbac) if reached else None
 
 
 def _reaches(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:
+    return may_update(grants, held, by_wildcard=not _has_outlasted(step, held))
+
+
+def _has_outlasted(step: UndoStep, held: HeldObject) -> bool:
     """Argo CD may update everything. Had it been the operator, the object would have gone."""
-    stopped = min((change.entry.at for change in step.changes), default=held.since)
     was_running = get_mapping(step.wanted, "spec").get("replicas") != 0
-    has_outlasted = was_running and stopped - held.since > _LONG_AFTER
-    return may_update(grants, held, by_wildcard=not has_outlasted)
+    return was_running and _get_stop_time(step, held.since) - held.since > _LONG_AFTER
+
+
+def _get_stop_time(step: UndoStep, default: datetime) -> datetime:
+    return min((change.entry.at for change in step.changes), default=default)
+
+
+def _is_silent_group(held: HeldObject) -> bool:
+    """That is an aggregated API, such as that of metrics: a CRD's group needs no pod to answer."""
+    return held.place.resource == ANY and held.place.group != ANY
 
 
 def _is_hidden(held: HeldObject) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.cli.printed_commands import format_kubectl
@@ -17,6 +18,9 @@ from countersign.kube.document import (
     get_string,
     is_terminating,
 )
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 5
 
 
 def list_blocking_pods(cluster: KubectlClient, claim: ObjectLocation) -> list[str]:
@@ -24,6 +28,21 @@ def list_blocking_pods(cluster: KubectlClient, claim: ObjectLocation) -> list[st
     pods = list_all_pages(cluster, claim._replace(resource="pods").collection_path)
     mounting = (each for each in pods if mounts_claim(each, claim) and not is_terminating(each))
     return [get_name(each) for each in mounting if get_string(each, "spec", "nodeName")]
+
+
+def explain_awaited_pods(cluster: KubectlClient, documents: Iterable[JsonObject]) -> Iterator[str]:
+    """Yields a line for each of these terminating namespaces whose pods the user can see.
+
+    Kubernetes deletes nothing else until they are gone, and no condition says so.
+    """
+    for document in filter(is_terminating, documents):
+        if get_string(document, "kind") == "Namespace":
+            name = get_name(document)
+            path = ObjectLocation("", "v1", "pods", name, "").collection_path
+            with suppress(KubectlError):
+                if pods := sorted(map(get_name, list_all_pages(cluster, path))):
+                    names = format_truncated_list(pods, _MAX_LISTED)
+                    yield f"Namespace {name} is waiting for its pods to stop: {names}."
 
 
 def explain_blocked_deletions(
@@ -35,6 +54,7 @@ def explain_blocked_deletions(
         name = get_name(document)
         namespace = get_namespace(document)
         if kind == "Namespace":
+            yield from explain_awaited_pods(cluster, [document])
             for condition in get_list(document, "status", "conditions"):
                 if get_string(condition, "status") == "True":
                     yield f"Namespace {name} is still terminating: {get_string(condition, 'message')}"

@@ -138,7 +138,8 @@ class Operators:
 def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) -> bool:
     """Without `by_wildcard`, a rule counts only if it names the object's API group."""
     place = held.place
-    counted = [grant for grant in grants if by_wildcard or place.group in grant.rule.groups]
+    counts_all = by_wildcard or place.group == ANY
+    counted = [grant for grant in grants if counts_all or place.group in grant.rule.groups]
     is_anywhere = not (place.namespace or place.name)
     for verb in _UPDATING_VERBS:
         for scope in find_permission_scopes(counted, verb, place.group, place.resource):

@@ -1,15 +1,20 @@
 """Finds the *held* objects: custom resources that are deleted, and that only a finalizer keeps.
 
 Their operator would run that finalizer, which usually deletes the data that they stand for.
+
+An object in a terminating namespace is held too, even if it is only *doomed*: Kubernetes has yet to
+delete it. It deletes the pods first, and may look again only after half of their grace period.
 """
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from datetime import datetime
+from functools import cache, cached_property, partial
 from typing import Final, NamedTuple
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.features.undo.cli.read.custom_kinds import CustomKind, list_custom_kinds
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Present, Unreadable
@@ -30,6 +35,7 @@ from countersign.rbac.evaluate import ANY
 
 _DEFINITIONS_PATH: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _DEFINITIONS_PER_PAGE: Final = "50"  # One can have a megabyte.
+_ANYTHING: Final = ObjectLocation(ANY, "", ANY, "", "")
 _COLLECTORS_FINALIZERS: Final = ("foregroundDeletion", "orphan")
 # A namespace says what it still has only in the message of its condition NamespaceContentRemaining.
 _REMAINING_KIND: Final = r"([-.a-z0-9]+) has \d+ resource instances"
@@ -42,14 +48,19 @@ class HeldObject(NamedTuple):
     uid: str = ""
     unreadable: Unreadable | None = None
     """If set, it only may be held. A `place` without a name then stands for a whole collection."""
+    is_doomed: bool = False
 
     @property
     def display_name(self) -> str:
-        if self.place.name:
-            return self.place.display_name
-        if self.place.group == ANY:
-            return "the objects of a CRD"
-        return sanitize_line(f"the {self.place.qualified_resource}")
+        place = self.place
+        if place.name:
+            return place.display_name
+        objects = f"the {place.qualified_resource}"
+        if place.group == ANY:
+            objects = "custom resources"
+        elif place.resource == ANY:
+            objects = f"the objects of {place.group}"
+        return sanitize_line(f"{objects} in {place.namespace}" if place.namespace else objects)
 
 
 class HeldObjectReader:
@@ -58,19 +69,40 @@ class HeldObjectReader:
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
         self._kinds = ServedKinds(cluster)
+        self._list_collection = cache(self._read_collection)
+
+    @cached_property
+    def _custom_kinds(self) -> list[CustomKind]:
+        return list_custom_kinds(self._cluster)
 
     def list_behind_definitions(self, now: datetime) -> list[HeldObject]:
-        """Returns the held objects of all terminating CRDs, whoever has deleted those."""
+        """Returns the held objects of all terminating CRDs, whoever has deleted those.
+
+        If the user may not list CRDs, discovery shows which are terminating, but not since when.
+        """
         listed = list_all_pages(self._cluster, _DEFINITIONS_PATH, limit=_DEFINITIONS_PER_PAGE)
         try:
-            terminating = list(filter(is_terminating, listed))
+            return self._list_behind(listed)
         except KubectlError as error:
-            anything = ObjectLocation(ANY, "", ANY, "", "")
-            return [HeldObject(anything, now, unreadable=Unreadable(error))]
-        return self.list_behind(terminating)
+            if not error.is_forbidden:
+                return [HeldObject(_ANYTHING, now, unreadable=Unreadable(error))]
+        return self._list_kinds([kind for kind in self._custom_kinds if kind.is_terminating], now)
+
+    def list_behind_namespaces(self, after: datetime, now: datetime) -> list[HeldObject]:
+        """Returns the held objects of all namespaces whose deletion began after that time."""
+        listed = filter(is_terminating, list_all_pages(self._cluster, "/api/v1/namespaces"))
+        try:
+            return self._list_behind(found for found in listed if _get_deletion_time(found) > after)
+        except KubectlError as error:
+            if error.is_forbidden:
+                return []  # `list_behind_deletions` still finds those that the history knows.
+            return [HeldObject(_ANYTHING, now, unreadable=Unreadable(error))]
 
     def list_behind_deletions(self, deletions: Iterable[HistoryEntry]) -> list[HeldObject]:
-        """Returns the held objects for which these recorded deletions still wait."""
+        """Returns the held objects for which these recorded deletions still wait.
+
+        It leaves a CRD that RBAC hides to `list_behind_definitions`.
+        """
         times = {}
         for entry in deletions:
             if place := self._locate_if_it_may_wait(entry.place):
@@ -78,16 +110,20 @@ class HeldObjectReader:
         held = []
         for place, found in try_reading_live_objects(self._cluster, times).items():
             if isinstance(found, Present):
-                held += self.list_behind([found.document])
-            elif isinstance(found, Unreadable) and place.qualified_resource != "namespaces":
-                held.append(HeldObject(_locate_contents(place), times[place], unreadable=found))
+                held += self._list_behind([found.document])
+            elif isinstance(found, Unreadable):
+                is_hidden_definition = found.is_denied and place.qualified_resource == DEFINITIONS
+                if not is_hidden_definition:
+                    held.append(HeldObject(_locate_contents(place), times[place], unreadable=found))
         return held
 
     def _locate_if_it_may_wait(self, place: ObjectLocation) -> ObjectLocation | None:
         """Discovery shows everybody that a kind has gone, and in which version it is served now."""
+        if place.qualified_resource == "namespaces":
+            return place
         contents = _locate_contents(place)
         if contents.group in BUILT_IN_GROUPS:
-            return place if place.qualified_resource == "namespaces" else None
+            return None
         try:
             served = self._kinds.find(contents.group, contents.resource, version=contents.version)
         except KubectlError:
@@ -96,11 +132,16 @@ class HeldObjectReader:
             return None
         return place._replace(version=served.version) if place == contents else place
 
-    def list_behind(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
+    def list_awaited(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
+        """Returns the held objects for which the deletions of these live objects are known to wait."""
+        held = self._list_behind(documents)
+        return [found for found in held if not (found.is_doomed and found.unreadable)]
+
+    def _list_behind(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
         """Returns the held objects among these live ones, and those of their CRDs and namespaces."""
         held: list[HeldObject] = []
         for document in filter(is_terminating, documents):
-            since = parse_time(get_string(document, "metadata", "deletionTimestamp"))
+            since = _get_deletion_time(document)
             api_version = get_string(document, "apiVersion")
             kind = get_string(document, "kind")
             name = get_name(document)
@@ -111,21 +152,57 @@ class HeldObjectReader:
             elif kind == "CustomResourceDefinition":
                 held += self._list_collection(_locate_kind(name), since)
             elif kind == "Namespace":
-                for remaining in _list_remaining_kinds(document):
-                    held += self._list_collection(remaining._replace(namespace=name), since)
+                held += self._list_in_namespace(document, since)
         return held
 
-    def _list_collection(self, kind: ObjectLocation, since: datetime) -> Iterator[HeldObject]:
+    def _list_in_namespace(self, namespace: JsonObject, since: datetime) -> list[HeldObject]:
+        """Its conditions name all that is left only once Kubernetes has deleted every kind."""
+        name = get_name(namespace)
+        remaining = _list_remaining_kinds(namespace)
+        held = []
+        for named in map(_locate_kind, remaining):
+            if named.group not in BUILT_IN_GROUPS:
+                held += self._list_collection(named._replace(namespace=name), since)
+        if remaining and "pods." not in remaining and not _has_failed(namespace):
+            return held
+        others = [
+            kind._replace(collection=kind.collection._replace(namespace=name))
+            for kind in self._custom_kinds
+            if kind.is_namespaced and kind.collection.qualified_resource not in remaining
+        ]
+        for found in self._list_kinds(others, since):
+            held.append(found._replace(is_doomed=True) if found.unreadable else found)
+        return held
+
+    def _list_kinds(self, kinds: Iterable[CustomKind], since: datetime) -> list[HeldObject]:
+        held = []
+        calls = []
+        for kind in kinds:
+            if kind.unreadable:
+                held.append(HeldObject(kind.collection, since, unreadable=kind.unreadable))
+            else:
+                calls.append(partial(self._list_collection, kind.collection, since))
+        for listed in run_concurrently(*calls):
+            held += listed
+        return held
+
+    def _read_collection(self, kind: ObjectLocation, since: datetime) -> list[HeldObject]:
+        """Discovery supplies the version, if `kind` has none."""
+        held = []
         try:
-            served = self._kinds.find(kind.group, kind.resource, kind.namespace)
+            served: ObjectLocation | None = kind
+            if not kind.version:
+                served = self._kinds.find(kind.group, kind.resource, kind.namespace)
             if served is None:
-                return
+                return []
             listed = list_all_pages(self._cluster, served.collection_path)
             for document in filter(_awaits_operator, listed):
                 place = served._replace(namespace=get_namespace(document), name=get_name(document))
-                yield HeldObject(place, since, get_uid(document))
+                is_doomed = bool(kind.namespace) and not is_terminating(document)
+                held.append(HeldObject(place, since, get_uid(document), is_doomed=is_doomed))
         except KubectlError as error:
-            yield HeldObject(kind, since, unreadable=Unreadable(error))
+            held.append(HeldObject(kind, since, unreadable=Unreadable(error)))
+        return held
 
 
 def name_held_objects(held: Iterable[HeldObject]) -> list[str]:
@@ -137,15 +214,29 @@ def _awaits_operator(document: JsonObject) -> bool:
     return any(finalizer not in _COLLECTORS_FINALIZERS for finalizer in finalizers)
 
 
-def _list_remaining_kinds(namespace: JsonObject) -> list[ObjectLocation]:
+def _get_deletion_time(document: JsonObject) -> datetime:
+    return parse_time(get_string(document, "metadata", "deletionTimestamp"))
+
+
+def _list_remaining_kinds(namespace: JsonObject) -> list[str]:
     names = []
     for condition in get_list(namespace, "status", "conditions"):
         names += re.findall(_REMAINING_KIND, get_string(condition, "message"))
-    return [kind for kind in map(_locate_kind, names) if kind.group not in BUILT_IN_GROUPS]
+    return names
+
+
+def _has_failed(namespace: JsonObject) -> bool:
+    """Whether Kubernetes could not delete some kind, as when its operator's webhook is down."""
+    return any(
+        get_string(condition, "type").endswith("Failure") and condition.get("status") == "True"
+        for condition in get_list(namespace, "status", "conditions")
+    )
 
 
 def _locate_contents(place: ObjectLocation) -> ObjectLocation:
-    """A CRD stands for its objects, and anything else for itself."""
+    """A CRD or a namespace stands for its objects, and anything else for itself."""
+    if place.qualified_resource == "namespaces":
+        return _ANYTHING._replace(namespace=place.name)
     return _locate_kind(place.name) if place.qualified_resource == DEFINITIONS else place
 
 

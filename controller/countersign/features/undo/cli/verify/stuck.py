@@ -1,14 +1,15 @@
 """Says, once, what a person needs to know about a deletion that finalizers hold."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import Rerun
+from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
 from countersign.features.undo.cli.read.history import build_scope
-from countersign.features.undo.cli.read.live import VOLUMES, list_all_pages
+from countersign.features.undo.cli.read.live import VOLUMES, get_existing_objects, list_all_pages
 from countersign.features.undo.cli.read.terminating import HeldObject, name_held_objects
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import DELETE
@@ -16,17 +17,52 @@ from countersign.kube.document import get_string
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 20
-STUCK_ADVICE: Final = f"The operator of the terminating objects deletes their data if it runs. If it is gone, do not start it, but follow {MANUAL}operations/stuck-deletion.md"
+_RUNBOOK_ADVICE: Final = f"The operator of the terminating objects deletes their data if it runs. If it is gone, do not start it, but follow {MANUAL}operations/stuck-deletion.md"
+_DOOMED_ADVICE: Final = "The operator of those objects will delete their data if it runs. If it is gone, do not start it, but wait until they are terminating."
+
+
+def advise_on(held: Sequence[HeldObject]) -> str:
+    """The runbook ends only the deletions of terminating objects."""
+    return _DOOMED_ADVICE if all(found.is_doomed for found in held) else _RUNBOOK_ADVICE
 
 
 def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> UndoFinding:
     """Raises KubectlError."""
+    doomed = [found for found in held if found.is_doomed]
+    terminating = [found for found in held if not found.is_doomed]
+    lines = []
+    remedy = f"{advise_on(held)} Then run:"
+    if terminating:
+        lines.append("Still terminating, because finalizers hold them:")
+        lines += _format_rows(_describe_copies(context, terminating))
+        remedy = f"{advise_on(held)}\nOnce those objects are gone, run:"
+    if doomed:
+        homes = sorted({found.place.namespace for found in doomed})
+        documents = get_existing_objects(context.cluster, "namespaces", homes)
+        lines += explain_blocked_deletions(context.cluster, documents)
+        names = format_truncated_list(name_held_objects(doomed), _MAX_LISTED)
+        lines.append(
+            f"Kubernetes will delete these objects with their namespace, and they have finalizers: {names}"
+        )
+    namespaces = {found.place.namespace for found in held if found.unreadable is None}
+    lines += _format_rows(_describe_volumes(context.cluster, namespaces))
+    return UndoFinding(
+        "", FindingCause.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
+    )
+
+
+def _format_rows(rows: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    for title, names in rows.items():
+        if names:
+            yield f"  {title}: {format_truncated_list(sorted(names), _MAX_LISTED)}"
+
+
+def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, list[str]]:
     seen = [found for found in held if found.unreadable is None]
-    namespaces = {found.place.namespace for found in seen}
-    scope = build_scope(namespaces)
+    scope = build_scope({found.place.namespace for found in seen})
     entries = context.reader.read(scope).list_entries(scope)
     copied = {entry.uid for entry in entries if entry.operation == DELETE and not entry.lost}
-    rows = {
+    return {
         "With a copy in the history": name_held_objects(
             found for found in seen if found.uid in copied
         ),
@@ -34,16 +70,7 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
             found for found in seen if found.uid not in copied
         ),
         "Could not be listed": name_held_objects(found for found in held if found.unreadable),
-        **_describe_volumes(context.cluster, namespaces),
     }
-    lines = ["Still terminating, because finalizers hold them:"]
-    for title, names in rows.items():
-        if names:
-            lines.append(f"  {title}: {format_truncated_list(sorted(names), _MAX_LISTED)}")
-    remedy = f"{STUCK_ADVICE}\nOnce those objects are gone, run:"
-    return UndoFinding(
-        "", FindingCause.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
-    )
 
 
 def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> dict[str, list[str]]:
