@@ -365,6 +365,21 @@ def test_namespace_that_waits_for_a_pod_names_it_and_is_not_called_stuck(cluster
         assert words not in cluster.shown
 
 
+@pytest.mark.parametrize("failing", ["/apis/kafka.strimzi.io/v1", "/bank/kafkas"])
+def test_wait_does_not_repeat_a_read_that_has_failed(cluster, failing):
+    cluster.doom_namespace()
+    cluster.errors["get", failing] = UNAVAILABLE
+
+    def recover(_):
+        """A second read would find this object, and end the wait early."""
+        if cluster.errors.pop(("get", failing), None):
+            cluster.create(build("Kafka", "events", "bank", metadata=HELD))
+
+    sleeps = count_sleeps(cluster, recover)
+    assert cluster.undo("bank") == 1
+    assert len(sleeps) == 240
+
+
 def test_approved_deletion_of_a_namespace_names_its_slow_pod(cluster):
     name = cluster.approve_deletion(cluster.read(build("Namespace", "bank", "")))
     cluster.doom_namespace(by="")

@@ -64,6 +64,7 @@ def _wait_for_deletion(
     It gives up sooner if the same objects are held at two checks, and no pod can be their operator.
     """
     cluster = context.cluster
+    reader = HeldObjectReader(cluster)
     polls = count()
     remains: list[JsonObject] = []
     held: list[HeldObject] = []
@@ -73,7 +74,7 @@ def _wait_for_deletion(
         remains = list_remains()
         if remains and next(polls) % _POLLS_BETWEEN_CHECKS == 0:
             earlier = name_held_objects(held)
-            held = HeldObjectReader(cluster).list_awaited(remains)
+            held = reader.list_awaited(remains)
             is_unchanged = held and name_held_objects(held) == earlier
             if is_unchanged and not Operators(cluster, {}).may_all_be_finalized(held, context.now):
                 raise DeletionStuckError(held)

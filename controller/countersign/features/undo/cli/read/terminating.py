@@ -9,7 +9,7 @@ delete it. It deletes the pods first, and may look again only after half of thei
 import re
 from collections.abc import Iterable
 from datetime import datetime
-from functools import cache, cached_property, partial
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
@@ -64,12 +64,15 @@ class HeldObject(NamedTuple):
 
 
 class HeldObjectReader:
-    """It raises nothing: what it cannot read is in its results, as `unreadable`."""
+    """It raises nothing: what it cannot read is in its results, as `unreadable`.
+
+    It repeats neither discovery nor a list that has failed, since each failure takes many retries.
+    """
 
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
         self._kinds = ServedKinds(cluster)
-        self._list_collection = cache(self._read_collection)
+        self._failures: dict[ObjectLocation, Unreadable] = {}
 
     @cached_property
     def _custom_kinds(self) -> list[CustomKind]:
@@ -186,8 +189,10 @@ class HeldObjectReader:
             held += listed
         return held
 
-    def _read_collection(self, kind: ObjectLocation, since: datetime) -> list[HeldObject]:
+    def _list_collection(self, kind: ObjectLocation, since: datetime) -> list[HeldObject]:
         """Discovery supplies the version, if `kind` has none."""
+        if kind in self._failures:
+            return [HeldObject(kind, since, unreadable=self._failures[kind])]
         held = []
         try:
             served: ObjectLocation | None = kind
@@ -201,7 +206,8 @@ class HeldObjectReader:
                 is_doomed = bool(kind.namespace) and not is_terminating(document)
                 held.append(HeldObject(place, since, get_uid(document), is_doomed=is_doomed))
         except KubectlError as error:
-            held.append(HeldObject(kind, since, unreadable=Unreadable(error)))
+            self._failures[kind] = Unreadable(error)
+            held.append(HeldObject(kind, since, unreadable=self._failures[kind]))
         return held
 
 
