@@ -62,7 +62,7 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
         deleted.update(obstacle.details[0])
     objects = format_truncated_list(sorted(deleted), _MAX_LISTED)
     names = format_truncated_list(sorted(map(plan.names.describe, doubts)), _MAX_LISTED)
-    warning = f"This accident also deleted {objects}. If those are still terminating, their operator would delete their data. You lack the permission to check that, and whether it is among these: {names}."
+    warning = f"A deletion may be waiting for the finalizers of {objects}, and you lack the permission to check that. Their operator would delete their data, and it may be among these: {names}."
     context.terminal.print_line(style_yellow(warning))
     try:
         require_confirmation(context.terminal, "Start them anyway?", "--finish-deletions")

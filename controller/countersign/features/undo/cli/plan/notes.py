@@ -119,11 +119,12 @@ class StepCause(Enum):
     )
     WITH_PRIVILEGED = "it returns only with the privileged objects"
     # Deletions that have stopped halfway
+    STILL_DELETING = "its deletion must end first: {}", "Once it has ended, run:", Rerun.SAME
     AWAITS_FINALIZERS = "it is still terminating"
     WOULD_FINISH_DELETION = "it could start an operator that finishes deleting {}, with the data"
     MAY_FINISH_DELETION = (
         "undo cannot check whether it would start an operator that finishes deleting {}: {}",
-        "Ask a cluster administrator whether those are terminating. If not, add --finish-deletions.",
+        "Ask a cluster administrator whether those, or their namespaces, are terminating. If not, add --finish-deletions.",
     )
     # Missing knowledge
     COPY_LOST = (

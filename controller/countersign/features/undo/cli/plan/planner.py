@@ -61,7 +61,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     steps = _leave_out(draft, context.options)
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
-            steps[index] = step.skip(StepCause.ERROR.of(selection.unfinished[step.place]))
+            steps[index] = step.skip(StepCause.STILL_DELETING.of(selection.unfinished[step.place]))
     steps = plan_links_to_owners(steps, draft.history.undone)
     steps = [excuse_autoscaled_replicas(context.cluster, step, steps) for step in steps]
     steps = [leave_default_to_successor(context.cluster, step, steps) for step in steps]
