@@ -128,7 +128,8 @@ def test_printed_name_means_only_its_object_with_or_without_quotes(place):
     for typed in (name, place.key):
         assert [other for other in PRINTED if is_name_of_object(typed, other)] == [place]
         assert _parse_arguments(_build_parser(), ["--except", *typed.split()]).without == [typed]
-    assert join_printed_names([*name.split(), "tls.crt", "a/b"]) == [name, "tls.crt", "a/b"]
+    words = [*name.split(), "tls.crt", "a/b"]
+    assert join_printed_names(words, lambda *_: False) == [name, "tls.crt", "a/b"]
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Cluster\nrestore", ""])

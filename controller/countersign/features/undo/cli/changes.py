@@ -30,6 +30,7 @@ from countersign.features.undo.cli.read.object_names import ObjectNames, join_pr
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
 from countersign.features.undo.cli.select.changes import match_entries
 from countersign.features.undo.cli.select.scope import read_history_for_changes
+from countersign.features.undo.cli.select.words import RecordedNames
 from countersign.features.undo.history.entry import (
     CONNECT,
     CREATE,
@@ -115,11 +116,11 @@ def changes_command(arguments: Sequence[str]) -> int:
     add_output_flag(parser, "the changes")
     options = parser.parse_intermixed_args(arguments)
     cluster = build_kubectl(options)
-    choice = HistoryFilter(
-        options.by, options.since, options.namespace, join_printed_names(options.names)
-    )
     command = shlex.join(["changes", *arguments])
     with cluster.share_login(), explain_permission_errors(cluster, command):
+        recorded = RecordedNames(cluster, options.namespace)
+        names = join_printed_names(options.names, recorded.are_two_names)
+        choice = HistoryFilter(options.by, options.since, options.namespace, names)
         show_changes(
             cluster, Terminal(), choice, SystemClock().now(), output_format=options.output or ""
         )

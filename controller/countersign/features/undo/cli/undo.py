@@ -3,7 +3,7 @@
 import argparse
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Final
 
@@ -15,6 +15,7 @@ from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.object_names import is_one_name, join_printed_names
+from countersign.features.undo.cli.select.words import RecordedNames
 from countersign.kube import durations
 from countersign.kube.clock import SystemClock
 
@@ -97,21 +98,22 @@ def _build_parser() -> argparse.ArgumentParser:
 
 
 def undo_command(arguments: Sequence[str]) -> int:
-    options = _parse_arguments(_build_parser(), arguments)
+    parser = _build_parser()
+    options = _parse_arguments(parser, arguments)
     cluster = build_kubectl(options, retry=True)
     terminal = Terminal()
     now = SystemClock().now()
-    choice = HistoryFilter(
-        options.by, options.since, options.namespace, join_printed_names(options.name)
-    )
-    flags = {name: value for name, value in vars(options).items() if name in UndoOptions._fields}
-    wishes = UndoOptions(**flags)
     command = shlex.join(["undo", *(each for each in arguments if each not in _ANSWERS)])
     with (
         cluster.share_login(),
         terminal.show_progress(),
         explain_permission_errors(cluster, command),
     ):
+        # Only the history shows where a value of `--except` ends. `-n` does not apply to it.
+        options = _parse_arguments(parser, arguments, RecordedNames(cluster).are_two_names)
+        recorded = RecordedNames(cluster, options.namespace)
+        names = join_printed_names(options.name, recorded.are_two_names)
+        choice = HistoryFilter(options.by, options.since, options.namespace, names)
         if not any(choice):
             print_restorable_deletions(cluster, terminal, now, list_all=options.list_all)
             return 0
@@ -120,27 +122,30 @@ def undo_command(arguments: Sequence[str]) -> int:
 
         for hint in build_unsuspended_agent_warnings(cluster, choice.by) if choice.by else ():
             terminal.print_line(hint)
-        return undo_changes(cluster, terminal, choice, now, wishes)
+        flags = {key: value for key, value in vars(options).items() if key in UndoOptions._fields}
+        return undo_changes(cluster, terminal, choice, now, UndoOptions(**flags))
 
 
 def _parse_arguments(
-    parser: argparse.ArgumentParser, arguments: Sequence[str]
+    parser: argparse.ArgumentParser,
+    arguments: Sequence[str],
+    are_two_names: Callable[[str, str], bool] = lambda _first, _second: False,
 ) -> argparse.Namespace:
     """Parses the arguments. It first handles three spellings that `parser` does not know.
 
     - `--dry-run=client` and `--dry-run=server`, as in kubectl, mean `--dry-run`.
-    - In `--except Secret shop/login`, the two words are one value.
+    - In `--except Secret shop/login`, the two words are one value, unless they `are_two_names`.
     - `--wait=10m` sets the timeout. To argparse, `--wait` has no value, because it would otherwise
       take the NAME in `undo --wait NAME` for one.
     """
     words: list[str] = []
     timeout = None
     for word in arguments:
-        follows_except_value = words[-2:-1] == ["--except"]
+        may_continue_value = words[-2:-1] == ["--except"] and is_one_name(words[-1], word)
         follows_wait = words[-1:] == ["--wait"]
         if word in ("--dry-run=client", "--dry-run=server"):
             words.append("--dry-run")
-        elif follows_except_value and is_one_name(words[-1], word):
+        elif may_continue_value and not are_two_names(words[-1], word):
             words[-1] += f" {word}"
         elif follows_wait and re.match(durations.PATTERN, word):
             parser.error(f"argument --wait: write the duration with an equals sign: --wait={word}")

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from countersign.features.undo.history.entry import ObjectLocation
@@ -58,7 +58,7 @@ def is_printed_name_of(name: str, place: ObjectLocation) -> bool:
 
 
 def is_one_name(first: str, second: str) -> bool:
-    """Whether two arguments are one printed name that was typed without quotes."""
+    """Whether two arguments are spelled like one printed name that was typed without quotes."""
     if second.startswith("-"):
         return False
     if re.fullmatch(_KIND, first):
@@ -66,13 +66,16 @@ def is_one_name(first: str, second: str) -> bool:
     return bool(re.fullmatch(_RESOURCE, first)) and ("/" in second or "." in first)
 
 
-def join_printed_names(arguments: Iterable[str]) -> list[str]:
+def join_printed_names(
+    arguments: Iterable[str], are_two_names: Callable[[str, str], bool]
+) -> list[str]:
     """Joins a kind with the next argument. A word in lower case may be a namespace instead."""
     names: list[str] = []
     for word in arguments:
         previous = names[-1] if names else ""
         is_resource = previous.count(".") > 1 and "/" in word  # A custom group has a dot.
-        if (previous[:1].isupper() or is_resource) and is_one_name(previous, word):
+        may_be_kind = previous[:1].isupper() or is_resource
+        if may_be_kind and is_one_name(previous, word) and not are_two_names(previous, word):
             names[-1] += f" {word}"
         else:
             names.append(word)

@@ -104,7 +104,7 @@ def _find_deletions_of_objects(
     facts = _read_facts(context, history, wanted, {})
     deletions = {}
     for name in wanted.names:
-        meaning = decide_one_of_several_names(facts, name)
+        meaning = decide_one_of_several_names(facts, name, created=context.options.created)
         if isinstance(meaning, UnusableName):
             raise CountersignError(meaning.explanation)
         if isinstance(meaning, DeletionInHistory):
@@ -143,7 +143,9 @@ def _select_by_name(
 ) -> Selection:
     name = wanted.qualify(wanted.names[0])
     retained = facts.disks.get(name, ())
-    meaning = decide_name(facts, wanted.names[0], wanted.namespace)
+    # With `--replace`, the user wants the deleted object in place of the newer one.
+    created = context.options.created and not context.options.replace
+    meaning = decide_name(facts, wanted.names[0], wanted.namespace, created=created)
     match meaning:
         case DeletionInHistory(causes, records, namesakes, is_gone):
             return Selection(

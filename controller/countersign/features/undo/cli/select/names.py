@@ -27,8 +27,8 @@ from countersign.features.undo.cli.select.disks import (
     list_disk_choices,
 )
 from countersign.features.undo.cli.select.name_facts import NameFacts, list_executed_deletions
-from countersign.features.undo.history.entry import UPDATE, HistoryEntry
-from countersign.features.undo.history.kinds import CLAIMS
+from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry
+from countersign.features.undo.history.kinds import CLAIMS, DATA_HOLDING_KINDS
 
 
 class DeletionInHistory(NamedTuple):
@@ -69,7 +69,9 @@ class UnusableName(NamedTuple):
 Meaning = DeletionInHistory | RetainedDisks | DeletionWithRecord | LatestChange | UnusableName
 
 
-def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
+def decide_name(
+    facts: NameFacts, name: str, namespace: str = "", *, created: bool = False
+) -> Meaning:
     """Returns what `undo NAME -n NAMESPACE` means. The first rule that applies decides.
 
     1. The name of a change that is a deletion means that deletion, with all that it caused.
@@ -82,7 +84,8 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
     7. Any other name means the latest change that it matches.
 
     Rules 1 and 2 apply only if `recordDeletions: Always` has recorded a part of the deletion, or if
-    several kinds with that name went together, one of them with approval.
+    several kinds with that name went together, one of them with approval. With `created`, an
+    object has also changed if it was created again.
     """
     qualified = HistoryFilter(namespace=namespace).qualify(name)
     deletion = _find_latest_deletion(facts, name)
@@ -91,7 +94,8 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
         if is_name_of_entry(name, deletion.causes[0]):
             return deletion
         # 2.
-        if not (_is_one_record(facts, deletion) or _is_outdated(facts, name, deletion)):
+        is_outdated = _is_outdated(facts, name, deletion, created=created)
+        if not (is_outdated or _is_one_record(facts, deletion)):
             return _require_one_namespace(name, deletion)
     # 3.
     records = facts.related.get(qualified, ())
@@ -120,13 +124,15 @@ def decide_name(facts: NameFacts, name: str, namespace: str = "") -> Meaning:
     return LatestChange(name)
 
 
-def decide_one_of_several_names(facts: NameFacts, name: str) -> Meaning:
+def decide_one_of_several_names(facts: NameFacts, name: str, *, created: bool = False) -> Meaning:
     """Rule 2 applies to a deletion that only `Always` has recorded, and rule 7 to all else.
 
     Rule 7 also applies if an agent has changed an object of another kind with this name.
     """
     deletion = _find_latest_deletion(facts, name)
-    if not (deletion and deletion.causes[0].always) or _is_outdated(facts, name, deletion):
+    if not (deletion and deletion.causes[0].always):
+        return LatestChange(name)
+    if _is_outdated(facts, name, deletion, created=created):
         return LatestChange(name)
     if any(
         entry.agents and entry.place != deletion.causes[0].place for entry in facts.entries[name]
@@ -185,20 +191,34 @@ def _is_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
     return False
 
 
-def _is_outdated(facts: NameFacts, name: str, deletion: DeletionInHistory) -> bool:
+def _is_outdated(
+    facts: NameFacts, name: str, deletion: DeletionInHistory, *, created: bool
+) -> bool:
     """Whether something has happened to the name since this deletion.
 
     Either an object with the name was updated, or the deletion was undone and the object is gone
-    again, through a deletion that was not recorded.
+    again, through a deletion that was not recorded. With `created`, a later creation counts too.
     """
     last = deletion.causes[0]
     if deletion.is_gone and last.name in facts.undone:
         return True
     for entry in facts.entries[name]:
-        is_update = entry.operation == UPDATE and entry.place.namespace and not entry.undo_run
-        if is_update and entry.at > last.at:
+        if entry.undo_run or entry.at <= last.at:
+            continue
+        if entry.operation == UPDATE and entry.place.namespace:
+            return True
+        if created and _is_recreation(facts, entry, deletion):
             return True
     return False
+
+
+def _is_recreation(facts: NameFacts, entry: HistoryEntry, deletion: DeletionInHistory) -> bool:
+    """Whether the entry created the object again, and `--created` deletes it or has deleted it."""
+    if entry.operation != CREATE or entry.place.key != deletion.causes[0].place.key:
+        return False
+    if entry.place.qualified_resource in DATA_HOLDING_KINDS:
+        return False
+    return entry.name in facts.undone or not deletion.is_gone
 
 
 def _require_one_namespace(name: str, deletion: DeletionInHistory) -> Meaning:
