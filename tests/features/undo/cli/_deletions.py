@@ -4,6 +4,7 @@ import re
 
 from countersign.api.names import API_VERSION
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
+from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.kube.document import get_owner_uids
 from tests.features.undo.cli._history import (
     build,
@@ -54,7 +55,7 @@ def list_names(cluster):
 
 
 def list_deletions(cluster):
-    print_restorable_deletions(cluster, cluster._open_terminal(None), cluster.now())
+    print_restorable_deletions(CachingClient(cluster), cluster._open_terminal(None), cluster.now())
     return " ".join(cluster.shown.split())
 
 

@@ -21,11 +21,11 @@ from countersign.features.undo.cli.history_health import (
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoStep, name_objects
+from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.features.undo.cli.read.cascades import name_requester
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
-from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.object_names import ObjectNames, join_printed_names
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
 from countersign.features.undo.cli.select.changes import match_entries
@@ -149,7 +149,7 @@ def show_changes(
         # Leave out what the built-in controllers did, such as the garbage collector.
         entries = [entry for entry in entries if entry.author]
     changes = reader.load_changes(history, entries, evidence)
-    live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
+    live = CachingClient(cluster).read_objects([change.entry.place for change in changes])
     steps = plan_undo(changes, live)
     names = name_objects(steps)
     assessed = _assess_steps(steps, changes, entries)

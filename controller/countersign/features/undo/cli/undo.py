@@ -13,6 +13,7 @@ from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
+from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.object_names import is_one_name, join_printed_names
 from countersign.features.undo.cli.select.words import RecordedNames
@@ -115,7 +116,9 @@ def undo_command(arguments: Sequence[str]) -> int:
         names = join_printed_names(options.name, recorded.are_two_names)
         choice = HistoryFilter(options.by, options.since, options.namespace, names)
         if not any(choice):
-            print_restorable_deletions(cluster, terminal, now, list_all=options.list_all)
+            print_restorable_deletions(
+                CachingClient(cluster), terminal, now, list_all=options.list_all
+            )
             return 0
         from countersign.cli.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
         from countersign.features.undo.cli.run import undo_changes  # noqa: PLC0415  # Likewise

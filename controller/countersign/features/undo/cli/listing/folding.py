@@ -3,7 +3,10 @@
 It asks the planner, so the list and the plan agree on what belongs to an accident.
 """
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from itertools import chain
 from typing import NamedTuple
 
 from countersign.features.undo.cli.context import Context
@@ -24,14 +27,13 @@ class Accident(NamedTuple):
 
 def fold_accidents(context: Context, found: FoundAccidents) -> list[Accident]:
     outside = [roots for roots in found.accidents if _is_outside(roots[0])]
+    inside = [roots for roots in found.accidents if not _is_outside(roots[0])]
     left = {root for roots in outside for root in roots}
+    planned = _find_planned_deletions(context, found, _select_near(inside, left))
     accidents = []
-    for roots in found.accidents:
-        if _is_outside(roots[0]):
-            continue
-        joined = {entry for entry in left if _went_together(entry, roots)}
-        if joined:
-            joined &= _find_planned_deletions(context, found, roots)
+    for roots in inside:
+        own = planned.get(roots[0], ())
+        joined = {entry for entry in own if entry in left and _went_together(entry, roots)}
         left -= joined
         accidents.append(Accident(roots, list(joined)))
     rest = ([root for root in roots if root in left] for roots in outside)
@@ -50,17 +52,42 @@ def _went_together(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> bool:
     return is_near_any(entry.at, sorted(root.at for root in own))
 
 
+def _select_near(
+    accidents: Iterable[Sequence[HistoryEntry]], entries: Iterable[HistoryEntry]
+) -> list[Sequence[HistoryEntry]]:
+    """Returns the accidents for which `_went_together` holds with any of the entries."""
+    times = defaultdict(list)
+    for entry in sorted(entries, key=lambda entry: entry.at):
+        times[entry.username].append(entry.at)
+
+    def is_near(root: HistoryEntry) -> bool:
+        return any(is_near_any(root.at, times[user]) for user in (root.username, UNKNOWN_USER))
+
+    return [roots for roots in accidents if any(root.author and is_near(root) for root in roots)]
+
+
 def _find_planned_deletions(
-    context: Context, found: FoundAccidents, roots: Sequence[HistoryEntry]
-) -> set[HistoryEntry]:
-    """The result is empty if planning fails. Each deletion then keeps its own row."""
+    context: Context, found: FoundAccidents, accidents: Sequence[Sequence[HistoryEntry]]
+) -> dict[HistoryEntry, set[HistoryEntry]]:
+    """Returns them by the first root of each accident.
+
+    An accident is missing if its planning fails. Each deletion then keeps its own row.
+    """
+    if not accidents:
+        return {}
     from countersign.features.undo.cli.plan.joins import join_objects  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.features.undo.cli.plan.outside_index import OutsideIndex  # noqa: PLC0415  # Likewise
 
     # For a CRD's objects, the planner would read the whole history. This part has them already.
     history = found.history._replace(scope=EVERYTHING)
-    selection = Selection(SelectionKind.CHANGES, history, causes=roots, cascades=found.cascades)
-    try:
-        steps = join_objects(context, selection).steps
-    except CountersignError:
-        return set()
-    return {change.entry for step in steps for change in step.deletions}
+    index = OutsideIndex(context.reader, history, found.cascades)
+    with suppress(CountersignError):
+        outside = [roots for roots in found.accidents if _is_outside(roots[0])]
+        index.read_ahead(found.cascades.expand(chain(*accidents, *outside)))
+    planned = {}
+    for roots in accidents:
+        selection = Selection(SelectionKind.CHANGES, history, causes=roots, cascades=found.cascades)
+        with suppress(CountersignError):
+            steps = join_objects(context, selection).steps
+            planned[roots[0]] = {change.entry for step in steps for change in step.deletions}
+    return planned

@@ -52,7 +52,9 @@ def find_accidents(
         shown = choose_accidents([*accidents, *unread], limit)
         if not any(roots in unread for roots in shown):
             return FoundAccidents(history, cascades, shown, len(accidents) + len(unread) > limit)
-        batch_size *= 3  # Each round checks the earlier ones' deletions again.
+        # Each round checks the earlier ones' deletions again. So the next takes as many candidates
+        # as would fill the list, if the same share of them is open.
+        batch_size *= max(3, limit // max(len(accidents), 1))
 
 
 def _locate(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:

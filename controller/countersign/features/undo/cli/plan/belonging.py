@@ -10,11 +10,12 @@ these must hold:
 - the same requester deleted both, and it binds a restored ServiceAccount, or is the role, the class
   or the CRD that the restored object needs, or is a part of a restored aggregated ClusterRole.
 
-Even then it stays deleted if another person has deleted it (`find_deletions_by_others`).
+Even then it stays deleted if another person has deleted it (`select_deletions_by_others`).
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from countersign.api.names import RBAC
@@ -49,14 +50,46 @@ _CLASS_FIELDS: Final = {
 """An object works without these classes, or names one that never existed. So they are no needs."""
 _READING_VERBS: Final = ("get", "list", "watch")
 _CLUSTER_ROLES: Final = f"clusterroles.{RBAC}"
+_AGGREGATES: Final = "aggregates"
 
 
-class _Tie(NamedTuple):
-    """The restored objects to which a cluster-scoped one may belong, and why."""
+class Link(NamedTuple):
+    """Why a cluster-scoped object may belong to the restored objects that have this key."""
 
-    steps: Sequence[UndoStep]
     cause: StepCause
-    needs_same_requester: bool
+    key: str
+
+
+def list_links(deletion: RecordedChange) -> Iterator[Link]:
+    """The first link that holds gives the reason that the plan shows."""
+    place = deletion.entry.place
+    document = get_mapping(deletion.body, "object")
+    for uid in deletion.entry.owners:
+        yield Link(StepCause.WENT_WITH, f"uid {uid}")
+    yield Link(StepCause.IN_RELEASE, f"release {get_annotated_release(document)}")
+    for callback in list_callbacks(place, document):
+        yield Link(StepCause.CALLS, f"is {callback.service.key}")
+    for account in _list_bound_accounts(place, document):
+        yield Link(StepCause.BINDS, f"is {account}")
+    yield Link(StepCause.USED_BY, f"needs {place.key}")
+    if place.qualified_resource == DEFINITIONS:
+        yield Link(StepCause.USED_BY, f"operates {place.name.partition('.')[2]}")
+    elif place.qualified_resource == _CLUSTER_ROLES:
+        yield Link(StepCause.USED_BY, _AGGREGATES)
+
+
+def _list_keys(step: UndoStep, kinds: Kinds) -> Iterator[str]:
+    document = get_resulting_object(step)
+    yield f"uid {step.deletions[-1].entry.uid}"
+    yield f"is {step.place.key}"
+    if step.release.startswith(f"{step.place.namespace}/"):
+        yield f"release {step.release}"
+    for name in _list_needed_names(step, document, kinds):
+        yield f"needs {name}"
+    for group in _list_operated_groups(step.place, document):
+        yield f"operates {group}"
+    if step.place.qualified_resource == _CLUSTER_ROLES and get_mapping(document, "aggregationRule"):
+        yield _AGGREGATES
 
 
 class Application:
@@ -69,84 +102,56 @@ class Application:
         self, steps: Sequence[UndoStep], absent: Collection[ObjectLocation], kinds: Kinds
     ) -> None:
         self._absent = {place.key for place in absent}
-        self._deletions = {step.deletions[-1].entry.uid: step.deletions[-1].entry for step in steps}
-        self._by_name: dict[str, list[UndoStep]] = {}
-        self._by_release: defaultdict[str, list[UndoStep]] = defaultdict(list)
-        self._by_need: defaultdict[str, list[UndoStep]] = defaultdict(list)
-        self._by_operated_group: defaultdict[str, list[UndoStep]] = defaultdict(list)
-        self._cluster_roles = [
-            step for step in steps if step.place.qualified_resource == _CLUSTER_ROLES
-        ]
-        for step in steps:
-            document = get_resulting_object(step)
-            self._by_name[step.place.key] = [step]
-            if step.release.startswith(f"{step.place.namespace}/"):
-                self._by_release[step.release].append(step)
-            for name in _list_needed_names(step, document, kinds):
-                self._by_need[name].append(step)
-            for group in _list_operated_groups(step.place, document):
-                self._by_operated_group[group].append(step)
+        self._steps = steps
+        self._kinds = kinds
         # A namespace's contents are deleted by Kubernetes, for whoever deleted the namespace.
         self._roots = map_roots(step.deletions[-1].entry for step in steps)
 
+    @cached_property
+    def steps_by_key(self) -> Mapping[str, Sequence[UndoStep]]:
+        by_key = defaultdict(list)
+        for step in self._steps:
+            for key in _list_keys(step, self._kinds):
+                by_key[key].append(step)
+        return by_key
+
     def explain_membership(self, deletion: RecordedChange) -> StepNote | None:
         """Returns None if the object does not belong to the application."""
-        for uid in deletion.entry.owners:
-            owner = self._deletions.get(uid)
-            if owner and is_collected_with(deletion.entry, owner):
-                return StepCause.WENT_WITH.of(owner.place)
-        for tie in self._list_ties(deletion.entry.place, get_mapping(deletion.body, "object")):
-            for step in tie.steps:
-                if self._went_together(deletion.entry, step, tie):
-                    return tie.cause.of(step.place, step.release)
+        for link in list_links(deletion):
+            for step in self.steps_by_key.get(link.key, ()):
+                if link.cause is StepCause.WENT_WITH:
+                    if is_collected_with(deletion.entry, step.deletions[-1].entry):
+                        return link.cause.of(step.place)
+                elif self._holds(link, deletion, step):
+                    return link.cause.of(step.place, step.release)
         return None
 
-    def _list_ties(self, place: ObjectLocation, document: JsonObject) -> Iterator[_Tie]:
-        members = self._by_release[get_annotated_release(document)]
+    def _holds(self, link: Link, deletion: RecordedChange, step: UndoStep) -> bool:
         # Its release must be restored too, unless that has survived and lacks the object.
-        if place.key not in self._absent:
-            members = [step for step in members if step.revision]
-        yield _Tie(members, StepCause.IN_RELEASE, needs_same_requester=False)
-        for callback in list_callbacks(place, document):
-            services = self._by_name.get(callback.service.key, ())
-            yield _Tie(services, StepCause.CALLS, needs_same_requester=False)
-        for account in _list_bound_accounts(place, document):
-            yield _Tie(self._by_name.get(account, ()), StepCause.BINDS, needs_same_requester=True)
-        users = self._by_need[place.key]
-        if place.qualified_resource == DEFINITIONS:
-            users = [*users, *self._by_operated_group[place.name.partition(".")[2]]]
-        elif place.qualified_resource == _CLUSTER_ROLES:
-            wholes = [
-                role
-                for role in self._cluster_roles
-                if aggregates(get_resulting_object(role), document)
-            ]
-            users = [*users, *wholes]
-        yield _Tie(users, StepCause.USED_BY, needs_same_requester=True)
+        is_lacking = deletion.entry.place.key in self._absent
+        if link.cause is StepCause.IN_RELEASE and not (step.revision or is_lacking):
+            return False
+        document = get_mapping(deletion.body, "object")
+        if link.key == _AGGREGATES and not aggregates(get_resulting_object(step), document):
+            return False
+        return self._went_together(deletion.entry, step, link)
 
-    def _went_together(self, deletion: HistoryEntry, step: UndoStep, tie: _Tie) -> bool:
+    def _went_together(self, deletion: HistoryEntry, step: UndoStep, link: Link) -> bool:
+        needs_same_requester = link.cause in (StepCause.BINDS, StepCause.USED_BY)
         own = step.deletions[-1].entry
         for entry in (own, self._roots.get(own.uid, own)):
             is_same_requester = bool(deletion.author) and deletion.username == entry.username
             is_near = abs(deletion.at - entry.at) <= LONGEST_PRUNE
-            if is_near and (is_same_requester or not tie.needs_same_requester):
+            if is_near and (is_same_requester or not needs_same_requester):
                 return True
         return False
 
 
-def find_deletions_by_others(
-    history: History, changes: Iterable[RecordedChange]
-) -> dict[ObjectLocation, HistoryEntry]:
-    """Finds the cluster-scoped objects last deleted by a person who made no selected change.
+def map_deletions_by_people(history: History) -> dict[ObjectLocation, HistoryEntry]:
+    """Finds the cluster-scoped objects that a person deleted last. An agent counts as one here.
 
-    That may have been on purpose, as when a security engineer revokes a binding during an incident.
-    An agent counts as a person here. Each object comes with that person's deletion, which may be
-    that of its owner.
+    Each object comes with that person's deletion, which may be that of its owner.
     """
-    selected = [change.entry for change in changes if change.selected and change.entry.author]
-    if not selected:  # Kubernetes made them all, for somebody unknown.
-        return {}
-    requesters = {entry.username for entry in selected} | {entry.author for entry in selected}
     entries = history.list_entries(build_scope([CLUSTER_SCOPE]))
     roots = map_roots(entries)
     deletions = sorted(list_deletions_not_by_undo(Cascades(entries)), key=lambda entry: entry.at)
@@ -154,10 +159,27 @@ def find_deletions_by_others(
     found = {}
     for place, entry in latest.items():
         cause = roots.get(entry.uid, entry) if is_by_controller(entry) else entry
-        is_by_other = requesters.isdisjoint((cause.username, cause.author))
-        if is_by_other and not is_by_controller(cause) and entry.name not in history.undone:
+        if not is_by_controller(cause) and entry.name not in history.undone:
             found[place] = cause
     return found
+
+
+def select_deletions_by_others(
+    deletions: Mapping[ObjectLocation, HistoryEntry], changes: Iterable[RecordedChange]
+) -> dict[ObjectLocation, HistoryEntry]:
+    """Selects the deletions by a person who made no selected change.
+
+    They may have been on purpose, as when a security engineer revokes a binding during an incident.
+    """
+    selected = [change.entry for change in changes if change.selected and change.entry.author]
+    if not selected:  # Kubernetes made them all, for somebody unknown.
+        return {}
+    requesters = {entry.username for entry in selected} | {entry.author for entry in selected}
+    return {
+        place: cause
+        for place, cause in deletions.items()
+        if requesters.isdisjoint((cause.username, cause.author))
+    }
 
 
 def map_roots(entries: Iterable[HistoryEntry]) -> dict[str, HistoryEntry]:

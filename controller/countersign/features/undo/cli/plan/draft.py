@@ -15,6 +15,7 @@ from countersign.features.undo.cli.plan.helm import (
 )
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.outside_index import OutsideIndex
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import explain_danger_to_claims
 from countersign.features.undo.cli.read.dependents import find_owners_of_claims
@@ -39,6 +40,8 @@ class Draft(NamedTuple):
     """The absent objects that the steps need. `--except` may name them."""
     left_deleted: Mapping[ObjectLocation, HistoryEntry] = MappingProxyType({})
     """The application's cluster-scoped objects that another person has deleted (belonging.py)."""
+    outside_index: OutsideIndex | None = None
+    """Only the list has one. It saves time, and does not change the plan."""
 
 
 def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:

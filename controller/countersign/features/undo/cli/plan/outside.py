@@ -7,7 +7,11 @@ has come with them. The functions raise CountersignError.
 from collections.abc import Sequence
 
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.belonging import Application, find_deletions_by_others
+from countersign.features.undo.cli.plan.belonging import (
+    Application,
+    map_deletions_by_people,
+    select_deletions_by_others,
+)
 from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.needs import get_resulting_object, is_disk_alone
 from countersign.features.undo.cli.plan.notes import StepCause
@@ -33,23 +37,29 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     planned = {step.place.key for step in draft.steps}
     deletions = [step.deletions[-1].entry for step in restored]
     ended = max(deletion.at for deletion in deletions)
+    application = Application(restored, draft.needed, ServedKinds(context.cluster))
+    index = draft.outside_index
+    if index:
+        nearby = index.list_linked(application.steps_by_key, deletions)
+    else:
+        nearby = list_cluster_deletions_near(history, deletions)
     candidates = [
         entry
-        for entry in list_cluster_deletions_near(history, deletions)
+        for entry in nearby
         if not (entry.place.key in planned or context.reader.was_undone_before(entry, ended))
     ]
     if not candidates:
         return draft
-    application = Application(restored, draft.needed, ServedKinds(context.cluster))
     members = {}
     notes = {}
     for deletion in context.reader.load_changes(history, candidates, candidates):
         if note := application.explain_membership(deletion):
             members[deletion.entry.place] = deletion  # Of several deletions, the latest counts.
             notes[deletion.entry.place] = note
-    by_others = find_deletions_by_others(history, draft.changes)
-    left_deleted = {place: by_others[place] for place in members if place in by_others}
-    returning = [members[place] for place in members if place not in by_others]
+    by_people = index.deletions_by_people if index else map_deletions_by_people(history)
+    deleted_by_people = {place: by_people[place] for place in members if place in by_people}
+    left_deleted = select_deletions_by_others(deleted_by_people, draft.changes)
+    returning = [members[place] for place in members if place not in left_deleted]
     joined = [
         step._replace(notes=[notes[step.place], *step.notes])
         for step in plan_steps(context, returning)
@@ -72,7 +82,10 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
     if not causes:
         return draft
     history = context.reader.widen(draft.history, EVERYTHING)
-    cascades = read_cascades(context.reader, history, EVERYTHING)
+    if draft.outside_index:
+        cascades = draft.outside_index.cascades
+    else:
+        cascades = read_cascades(context.reader, history, EVERYTHING)
     notes = {}
     for cause in causes:
         for entry in cascades.expand([cause]):

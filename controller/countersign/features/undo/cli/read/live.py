@@ -1,6 +1,7 @@
 """Reads objects as they are now, with the caller's own permissions."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 from urllib.parse import urlencode
@@ -27,17 +28,24 @@ from countersign.kube.document import (
 )
 
 _PAGE_SIZE: Final = 500
-_MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
+MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
 # For more names than this, one list is faster than a request for each.
 _MAX_NAMED_GETS: Final = 10
 # Others' objects of these kinds can take hundreds of MiB, so they are not listed to find a few.
-_LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
+LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
 _MAX_LARGE_GETS: Final = 25
 # The API server's 404 for a path that it does not serve. For a missing object, it names the object.
 # The second text is that of Kubernetes 1.38.
 _NOT_SERVED: Final = ("the server could not find the requested resource", "404 page not found")
 
 VOLUMES: Final = ObjectLocation("", "v1", "persistentvolumes", "", "")
+
+
+class LiveObjectCache(ABC):
+    """A client that remembers the objects that it has read (cache.py)."""
+
+    @abstractmethod
+    def read_objects(self, places: Collection[ObjectLocation]) -> LiveObjects: ...
 
 
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
@@ -59,13 +67,14 @@ def list_all_pages(
     `parameters` are further ones of the query, such as `fieldSelector` or the `limit` of a page.
     """
     try:
-        yield from _list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
+        yield from list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
     except KubectlError as error:
         if not error.is_not_found:
             raise
 
 
-def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
+def list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
+    """Raises KubectlError, also if the kind does not exist."""
     following = ""
     while True:
         query = urlencode({"limit": _PAGE_SIZE, **parameters, "continue": following})
@@ -92,29 +101,37 @@ def try_reading_live_objects(
     cluster: KubectlClient, places: Iterable[ObjectLocation]
 ) -> LiveObjects:
     """A kind that cannot be read does not affect the others."""
-    kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
-    for place in places:
-        by_namespace = kinds.setdefault(place._replace(namespace="", name=""), {})
-        by_namespace.setdefault(place.namespace, set()).add(place)
-    calls = []
-    for kind, by_namespace in kinds.items():
-        collections = by_namespace
-        is_large = kind.qualified_resource in _LARGE_KINDS
-        if len(by_namespace) > _MAX_NAMESPACED_LISTS and not is_large:
-            collections = {"": set[ObjectLocation]().union(*by_namespace.values())}
-        for namespace, wanted in collections.items():
-            read = partial(_try_reading_collection, cluster, kind._replace(namespace=namespace))
-            if is_large and len(wanted) <= _MAX_LARGE_GETS:
-                calls += [partial(read, {place}) for place in wanted]
-            else:
-                calls.append(partial(read, wanted))
+    if isinstance(cluster, LiveObjectCache):
+        return cluster.read_objects(list(places))
+    calls = [partial(try_reading_collection, cluster, *read) for read in plan_reads(places)]
     live: dict[ObjectLocation, Live] = {}
     for part in run_concurrently(*calls):
         live |= part
     return live
 
 
-def _try_reading_collection(
+def plan_reads(
+    places: Iterable[ObjectLocation],
+) -> Iterator[tuple[ObjectLocation, set[ObjectLocation]]]:
+    """Yields a collection and the objects that are wanted from it, for each get or list."""
+    kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
+    for place in places:
+        by_namespace = kinds.setdefault(place._replace(namespace="", name=""), {})
+        by_namespace.setdefault(place.namespace, set()).add(place)
+    for kind, by_namespace in kinds.items():
+        collections = by_namespace
+        is_large = kind.qualified_resource in LARGE_KINDS
+        if len(by_namespace) > MAX_NAMESPACED_LISTS and not is_large:
+            collections = {"": set[ObjectLocation]().union(*by_namespace.values())}
+        for namespace, wanted in collections.items():
+            collection = kind._replace(namespace=namespace)
+            if is_large and len(wanted) <= _MAX_LARGE_GETS:
+                yield from ((collection, {place}) for place in wanted)
+            else:
+                yield collection, wanted
+
+
+def try_reading_collection(
     cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
 ) -> LiveObjects:
     try:
@@ -143,7 +160,7 @@ def _read_collection(
         if len(wanted) == 1:
             return [cluster.send_raw_request("get", min(wanted).api_path)]
         names = {place.name for place in wanted}
-        listed = _list_served_kind(cluster, collection.collection_path)
+        listed = list_served_kind(cluster, collection.collection_path)
         return [document for document in listed if get_name(document) in names]
     except KubectlError as error:
         if not error.is_not_found:

@@ -8,6 +8,7 @@ history that scope.py chooses. For a new `Meaning`, mypy names the `match` that 
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from countersign.features.undo.cli.read.cascades import list_deleted_just_before, list_namesakes
@@ -27,6 +28,7 @@ from countersign.features.undo.cli.select.disks import (
     list_disk_choices,
 )
 from countersign.features.undo.cli.select.name_facts import NameFacts, list_executed_deletions
+from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry
 from countersign.features.undo.history.kinds import CLAIMS, DATA_HOLDING_KINDS
 
@@ -152,9 +154,19 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
     if _has_several_kinds(causes):
         records = find_approved_deletions(facts.records, causes)
     elif last.place.qualified_resource == "namespaces":
-        causes = list_deleted_just_before(last, facts.cascades.roots)
+        roots = _group_roots(facts.cascades).get(last.namespace_uid or last.uid, ())
+        causes = list_deleted_just_before(last, roots)
     is_gone = not isinstance(facts.live[last.place], Present)
     return DeletionInHistory(causes, records, deletions, is_gone=is_gone)
+
+
+@lru_cache(maxsize=1)  # The list asks once for each deleted namespace.
+def _group_roots(cascades: Cascades) -> dict[str, list[HistoryEntry]]:
+    """By the UID of their namespace."""
+    groups: dict[str, list[HistoryEntry]] = {}
+    for root in cascades.roots:
+        groups.setdefault(root.namespace_uid, []).append(root)
+    return groups
 
 
 def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:

@@ -1,0 +1,70 @@
+"""What outside.py would look up in the whole history for each plan. The list plans each row."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Final
+
+from countersign.features.undo.cli.plan.belonging import list_links, map_deletions_by_people
+from countersign.features.undo.cli.read.cascades import is_near_any, list_deletions_not_by_undo
+from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+
+_BATCH_SIZE: Final = 200
+
+
+def _split_into_batches(entries: Sequence[HistoryEntry]) -> list[Sequence[HistoryEntry]]:
+    """One request reads the sealed bodies of a batch, and only these are unpacked at a time."""
+    return [entries[start : start + _BATCH_SIZE] for start in range(0, len(entries), _BATCH_SIZE)]
+
+
+class OutsideIndex:
+    """`cascades` are those of the whole `history`, which no plan may widen."""
+
+    def __init__(self, reader: HistoryReader, history: History, cascades: Cascades) -> None:
+        self._reader = reader
+        self._history = history
+        self.cascades = cascades
+
+    def read_ahead(self, entries: Sequence[HistoryEntry]) -> None:
+        """Fills the caches of live objects and sealed bodies with few requests, for all plans.
+
+        Raises KubectlError.
+        """
+        try_reading_live_objects(self._reader.cluster, (entry.place for entry in entries))
+        for batch in _split_into_batches([entry for entry in entries if entry.sealed]):
+            self._reader.load_bodies(self._history, batch)
+
+    @cached_property
+    def deletions_by_people(self) -> Mapping[ObjectLocation, HistoryEntry]:
+        return map_deletions_by_people(self._history)
+
+    def list_linked(
+        self, keys: Iterable[str], others: Sequence[HistoryEntry]
+    ) -> list[HistoryEntry]:
+        """Returns the cluster-scoped deletions that have a link with one of the keys, oldest first.
+
+        They are near one of the `others`, or have an owner. Raises KubectlError.
+        """
+        times = sorted(other.at for other in others)
+        linked = set()
+        for key in keys:
+            for entry in self._by_link.get(key, ()):
+                if entry.owners or is_near_any(entry.at, times):
+                    linked.add(entry)
+        return sorted(linked, key=lambda entry: entry.at)
+
+    @cached_property
+    def _by_link(self) -> Mapping[str, Sequence[HistoryEntry]]:
+        cascades = Cascades(self._history.list_entries(build_scope([CLUSTER_SCOPE])))
+        by_link = defaultdict(list)
+        for batch in _split_into_batches(list_deletions_not_by_undo(cascades)):
+            for entry, change in zip(
+                batch, self._reader.load_bodies(self._history, batch), strict=True
+            ):
+                for link in list_links(change):
+                    by_link[link.key].append(entry)
+        return by_link

@@ -1,0 +1,132 @@
+"""Reads each live object once, for the commands that only show something: the list and `changes`.
+
+What it returns may be as old as the command. So never give it to code that writes, verifies or
+waits.
+"""
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from typing import Any, Final
+
+from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.features.undo.cli.read.history_store import find_history_store
+from countersign.features.undo.cli.read.live import (
+    LARGE_KINDS,
+    MAX_NAMESPACED_LISTS,
+    LiveObjectCache,
+    list_served_kind,
+    plan_reads,
+    try_reading_collection,
+)
+from countersign.features.undo.cli.read.presence import (
+    Absent,
+    Live,
+    LiveObjects,
+    Present,
+    Unreadable,
+)
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.kube.document import JsonObject, get_name, get_namespace
+
+_MAX_PAGE_SIZE: Final = 100
+_LISTED_PER_NAME: Final = 5
+"""A list of a large kind ends after this many objects for each one that is wanted."""
+_MIN_NAMES_IN_NAMESPACE: Final = 5
+_MIN_NAMES_IN_CLUSTER: Final = 100
+
+
+class CachingClient(LiveObjectCache):
+    """Implements `KubectlClient`. It also remembers failed reads, and discovery, but no lists."""
+
+    def __init__(self, cluster: KubectlClient) -> None:
+        self._cluster = cluster
+        self._answers: dict[str, JsonObject | KubectlError] = {}
+        self._known: dict[ObjectLocation, Present | Absent] = {}
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._cluster, name)
+
+    def send_raw_request(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+        if verb != "get":
+            return self._cluster.send_raw_request(verb, path, document)
+        answer = self._answers.get(path)
+        if answer is None:
+            try:
+                answer = self._cluster.send_raw_request(verb, path)
+            except KubectlError as error:
+                answer = error.with_traceback(None)
+            if isinstance(answer, KubectlError) or "?" not in path:
+                self._answers[path] = answer
+        if isinstance(answer, KubectlError):
+            raise KubectlError(str(answer), answer.answer, answer.status)
+        return answer
+
+    def read_objects(self, places: Collection[ObjectLocation]) -> LiveObjects:
+        """What is still unknown after the short lists is read as if there were no cache.
+
+        So a user who may only get, or only list, can read no less than without it.
+        """
+        self._list_large_kinds_in_cluster(places)
+        self._list_large_kinds_in_namespaces(places)
+        reads = [
+            partial(try_reading_collection, self, collection, wanted)
+            for collection, wanted in plan_reads(places)
+            if not self._known.keys() >= wanted
+        ]
+        live: dict[ObjectLocation, Live] = {}
+        for part in run_concurrently(*reads):
+            live |= part
+        for place, found in live.items():
+            if not isinstance(found, Unreadable):
+                self._known.setdefault(place, found)
+        return {place: self._known.get(place) or live[place] for place in places}
+
+    def _list_large_kinds_in_cluster(self, places: Iterable[ObjectLocation]) -> None:
+        """It skips the history, whose entries are ConfigMaps and Secrets too."""
+        by_kind: dict[ObjectLocation, set[ObjectLocation]] = {}
+        for place in self._select_unknown_large(places):
+            by_kind.setdefault(place._replace(namespace="", name=""), set()).add(place)
+        for kind, wanted in by_kind.items():
+            namespaces = {place.namespace for place in wanted}
+            if len(wanted) < _MIN_NAMES_IN_CLUSTER or len(namespaces) <= MAX_NAMESPACED_LISTS:
+                continue
+            with suppress(KubectlError):
+                store = find_history_store(self).namespace
+                outside = {place for place in wanted if place.namespace != store}
+                self._list_briefly(kind, outside, fieldSelector=f"metadata.namespace!={store}")
+
+    def _list_large_kinds_in_namespaces(self, places: Iterable[ObjectLocation]) -> None:
+        by_collection: dict[ObjectLocation, set[ObjectLocation]] = {}
+        for place in self._select_unknown_large(places):
+            by_collection.setdefault(place._replace(name=""), set()).add(place)
+        lists = [
+            partial(self._list_briefly, collection, wanted)
+            for collection, wanted in by_collection.items()
+            if len(wanted) >= _MIN_NAMES_IN_NAMESPACE
+        ]
+        run_concurrently(*lists)
+
+    def _select_unknown_large(self, places: Iterable[ObjectLocation]) -> list[ObjectLocation]:
+        large = (place for place in places if place.qualified_resource in LARGE_KINDS)
+        return [place for place in large if place not in self._known]
+
+    def _list_briefly(
+        self, collection: ObjectLocation, wanted: set[ObjectLocation], **parameters: str
+    ) -> None:
+        """Keeps only the wanted objects. One is absent only if the list has come to its end."""
+        most = _LISTED_PER_NAME * len(wanted)
+        limit = str(min(most, _MAX_PAGE_SIZE))
+        listed = list_served_kind(self, collection.collection_path, limit=limit, **parameters)
+        count = 0
+        with suppress(KubectlError):
+            for document in islice(listed, most):
+                count += 1
+                name = get_name(document)
+                place = collection._replace(namespace=get_namespace(document), name=name)
+                if place in wanted:
+                    self._known[place] = Present(document)
+            if count < most:
+                for place in wanted:
+                    self._known.setdefault(place, Absent())

@@ -1,0 +1,23 @@
+"""Finds the entries that a name may match, so that the list need not try each name on all."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from countersign.features.undo.history.entry import HistoryEntry
+
+
+class EntriesByName:
+    def __init__(self, entries: Sequence[HistoryEntry]) -> None:
+        self._entries = entries
+        self._positions: defaultdict[str, list[int]] = defaultdict(list)
+        for position, entry in enumerate(entries):
+            short_name = entry.name.removeprefix("change-")
+            for word in filter(None, (entry.name, short_name, entry.undo_run, entry.place.name)):
+                self._positions[word].append(position)
+
+    def list_candidates(self, name: str) -> list[HistoryEntry]:
+        """Returns at least what `HistoryFilter.matches_name` accepts, in the given order."""
+        positions: set[int] = set()
+        for word in (name, name.rpartition("/")[2], name.partition(" ")[2]):
+            positions.update(self._positions.get(word, ()))
+        return [self._entries[position] for position in sorted(positions)]
