@@ -6,7 +6,6 @@ An agent works for one simulated day on a real API server, and its entries are t
 
 import base64
 import itertools
-import json
 import sys
 import time
 import uuid
@@ -14,8 +13,6 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from unittest.mock import patch
-
-import httpx
 
 from countersign.api.names import LABEL_HISTORY
 from countersign.features.undo.history.entry import (
@@ -38,10 +35,11 @@ from countersign.features.undo.history.storage import (
 )
 from tests.bench import history, large
 from tests.bench.bystanders import start_control_plane
+from tests.bench.etcd import put_into_etcd
 from tests.bench.measuring import peak_megabytes, report_figure
 from tests.bench.stored_log import read_etcd_mib
-from tests.controlplane import localbackend, processes, state, waiting
-from tests.controlplane.api import path
+from tests.controlplane import localbackend, processes, waiting
+from tests.controlplane.api import Json, path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.progress import Progress
 
@@ -53,7 +51,6 @@ _SIZES_MIB = (128, 512, 1000)
 _NAMESPACES = 200
 _MOST_DAYS = 1000
 _SMALL_ENTRIES = 5000
-_MAX_ETCD_OPERATIONS = 128  # in one transaction
 # Operations, and whether `recordDeletions: Always` recorded them, in the proportions of the pools.
 _MIX = [(UPDATE, False)] * 10 + [(DELETE, False)] * 5 + [(DELETE, True)] * 5 + [(CONNECT, False)]
 # All pools together, in twentieths of `history.maxEntries`. The mix lacks approved deletions.
@@ -73,7 +70,7 @@ def capacity_main() -> int:
 def memory_main() -> int:
     with _start_cluster() as (cluster, day):
         total = max(_MAX_ENTRIES) * _ALL_POOLS // 20
-        write_into_etcd(cluster, itertools.islice(_generate_small_entries(day), total - len(day)))
+        _write_entries(cluster, itertools.islice(_generate_small_entries(day), total - len(day)))
         print(f"\nmaxEntries {max(_MAX_ENTRIES)} allows {total} entries.")
         _start_evicting_operator(cluster, total)
         time.sleep(60)  # The peak rises over the first prunes.
@@ -176,27 +173,16 @@ def _generate_small_entries(day: Sequence[Copy]) -> Iterator[large.Creation]:
         yield from _build_objects(_vary(entry, number), body)
 
 
-def write_into_etcd(cluster: Cluster, config_maps: Iterator[large.Creation]) -> None:
-    """The API server would take many times as long. It also reads objects that are stored as JSON."""
+def _write_entries(cluster: Cluster, config_maps: Iterator[large.Creation]) -> None:
+    """Each gets the metadata that the API server has added to a real entry."""
     [real] = cluster.api.list(_CONFIG_MAPS, labelSelector=LABEL_HISTORY, limit=1)
     del real["metadata"]["resourceVersion"]
-    known = state.load(large.LAYOUT)
-    assert known
-    with httpx.Client(
-        base_url=f"http://127.0.0.1:{known.ports['etcd']}", trust_env=False, timeout=60
-    ) as etcd:
-        while batch := list(itertools.islice(config_maps, _MAX_ETCD_OPERATIONS)):
-            puts = []
-            for _, config_map in batch:
-                metadata = real["metadata"] | config_map["metadata"] | {"uid": str(uuid.uuid4())}
-                key = f"/registry/configmaps/{_STORE}/{metadata['name']}"
-                value = json.dumps(config_map | {"metadata": metadata})
-                puts.append({"requestPut": {"key": _encode(key), "value": _encode(value)}})
-            etcd.post("/v3/kv/txn", json={"success": puts}).raise_for_status()
 
+    def complete(config_map: Json) -> Json:
+        metadata = real["metadata"] | config_map["metadata"] | {"uid": str(uuid.uuid4())}
+        return config_map | {"metadata": metadata}
 
-def _encode(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
+    put_into_etcd(complete(config_map) for _, config_map in config_maps)
 
 
 @patch.object(localbackend, "PROCESS_READY_WITHIN", 300.0)

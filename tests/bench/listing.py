@@ -1,43 +1,54 @@
-"""`python -m tests.bench list` measures the list of `undo` with 10,000 entries in the history.
+"""`python -m tests.bench list` measures the list of `undo`, and how it grows with the history.
 
-Its peer is `kubectl get configmaps` for the same entries. A quarter of them are deletions that
-`recordDeletions: Always` has recorded, and the rest are agents' updates.
+Its floor is `kubectl get configmaps` for the same entries. list_shapes.py has the histories.
 """
 
+import re
 import sys
-import uuid
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
-from countersign.features.undo.history.bodies import build_history_entry_body
-from countersign.features.undo.history.entry import (
-    DELETE,
-    UPDATE,
-    HistoryEntry,
-    ObjectLocation,
-    compress_body,
-)
-from countersign.features.undo.history.storage import build_entry_config_map, generate_entry_name
-from tests.bench import large
+from tests.bench import large, list_shapes
 from tests.bench.bystanders import start_control_plane
-from tests.bench.history_capacity import write_into_etcd
-from tests.bench.measuring import BenchError, measure_command, misses_ratio
+from tests.bench.etcd import delete_from_etcd, put_into_etcd
+from tests.bench.list_shapes import STORE
+from tests.bench.measuring import BenchError, MeasuredCommand, measure_command, misses_ratio
 from tests.controlplane import processes
-from tests.controlplane.api import path
+from tests.controlplane.api import Json
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import deployment, manifest
 from tests.controlplane.progress import Progress
 from tests.support.person import ShellUser
 
-_ENTRIES = 10_000
-_NAMESPACES = 200
+_SMALL = 1000
+_LARGE = 10_000
+_MAX_GROWTH = 12
 _SECRETS = 1000
 _ROUNDS = 3
-_STORE = "countersign-history"
-_KINDS = (("apps", "deployments"), ("", "services"), ("", "secrets"))
+_FLOOR = ("kubectl", "get", "configmaps", "-n", STORE)
+# It leaves out discovery, and what the API server reads for itself.
+_READS = re.compile(
+    r'^apiserver_request_total\{.*resource="(?!leases|endpoint)\w+".*verb="(?:GET|LIST)".*\} (\S+)$',
+    re.MULTILINE,
+)
+
+
+class _Shape(NamedTuple):
+    name: str
+    build: Callable[[range], Iterator[Json]]
+    command: str
+    count_rows: Callable[[int], int]
+    """From the number of entries."""
+
+
+_SHAPES = (
+    _Shape("Previews", list_shapes.build_previews, "undo --list-all", lambda size: size // 10),
+    _Shape("Redeployed", list_shapes.build_redeployed, "undo", lambda _: 1),
+    _Shape("Edited", list_shapes.build_edited, "changes", lambda size: size // 2),
+)
 
 
 def main() -> int:
@@ -49,64 +60,61 @@ def main() -> int:
         )
         processes.stop(large.LAYOUT.run / "kube-controller-manager")
         cluster.stop_operator()
-        entries = map(_build_entry, range(_ENTRIES))
-        cluster.api.create(*next(entries))
-        write_into_etcd(cluster, entries)
-        ours = []
-        peers = []
-        for _ in range(_ROUNDS):
-            peers.append(measure_command(alice, "kubectl", "get", "configmaps", "-n", _STORE))
-            ours.append(_measure_list(alice))
-        _add_secrets(cluster)
-        crowded = _measure_list(alice).megabytes
-    seconds = median(run.cpu_seconds for run in ours)
-    peer = median(run.cpu_seconds for run in peers)
-    megabytes = median(run.megabytes for run in ours)
-    print(f"\nThe list of undo, with {_ENTRIES} entries\n")
-    print(f"  CPU: undo {seconds:.2f} s, kubectl get configmaps {peer:.2f} s")
-    print(f"  Memory: {megabytes:.0f} MiB, and {crowded:.0f} beside {_SECRETS} Secrets of 50 kB")
-    missed = misses_ratio("CPU", seconds / peer, 1, "kubectl get configmaps")
-    missed |= misses_ratio("memory", crowded / megabytes, 1.25, "that without the Secrets")
+        cluster.stop_webhook()
+        missed = _measure_usual_history(alice)
+        for shape in _SHAPES:
+            for resource in ("configmaps", "secrets"):
+                delete_from_etcd(f"{resource}/{STORE}/change-")
+                delete_from_etcd(f"{resource}/team-")
+            missed |= _measure_growth(cluster, alice, shape)
     return int(missed)
 
 
-def _measure_list(alice):
-    run = measure_command(alice, "kubectl", "countersign", "undo")
-    if run.output.count(" ago ") != 30:
-        raise BenchError(f"undo did not list 30 accidents:\n{run.output}")
+def _measure_usual_history(alice: ShellUser) -> bool:
+    put_into_etcd(list_shapes.build_mixed(range(_LARGE)))
+    ours = []
+    floors = []
+    for _ in range(_ROUNDS):
+        floors.append(measure_command(alice, *_FLOOR))
+        ours.append(_measure_plugin(alice, "undo", 30))
+    put_into_etcd(list_shapes.build_large_secrets(range(_SECRETS)))
+    crowded = _measure_plugin(alice, "undo", 30).megabytes
+    seconds = median(run.cpu_seconds for run in ours)
+    floor = median(run.cpu_seconds for run in floors)
+    megabytes = median(run.megabytes for run in ours)
+    print(f"\nThe list of undo, with {_LARGE} entries\n")
+    print(f"  CPU: undo {seconds:.2f} s, kubectl get configmaps {floor:.2f} s")
+    print(f"  Memory: {megabytes:.0f} MiB, and {crowded:.0f} beside {_SECRETS} Secrets of 50 kB")
+    missed = misses_ratio("CPU", seconds / floor, 1, "kubectl get configmaps")
+    return missed | misses_ratio("memory", crowded / megabytes, 1.25, "that without the Secrets")
+
+
+def _measure_growth(cluster: Cluster, alice: ShellUser, shape: _Shape) -> bool:
+    print(f"\n{shape.name}: {shape.command}\n")
+    seconds = []
+    for numbers in (range(_SMALL), range(_SMALL, _LARGE)):
+        put_into_etcd(shape.build(numbers))
+        at_start = _count_reads(cluster)
+        floor = measure_command(alice, *_FLOOR)
+        after_floor = _count_reads(cluster)
+        ours = _measure_plugin(alice, shape.command, shape.count_rows(numbers.stop))
+        reads = _count_reads(cluster) - after_floor
+        print(
+            f"  {numbers.stop} entries: CPU {ours.cpu_seconds:.2f} s, {reads} requests, {ours.megabytes:.0f} MiB;"
+            f" floor {floor.cpu_seconds:.2f} s, {after_floor - at_start} requests",
+            flush=True,
+        )
+        seconds.append(ours.cpu_seconds)
+    return misses_ratio("CPU", seconds[1] / seconds[0], _MAX_GROWTH, f"that of {_SMALL} entries")
+
+
+def _measure_plugin(alice: ShellUser, command: str, rows: int) -> MeasuredCommand:
+    run = measure_command(alice, "kubectl", "countersign", *command.split())
+    if len(re.findall(r"(?m)^change-| ago ", run.output)) != rows:
+        raise BenchError(f"{command} did not print {rows} rows:\n{run.output[:3000]}")
     return run
 
 
-def _build_entry(number):
-    """Every body is a Deployment's, since only its size matters."""
-    is_always = number % 4 == 0
-    namespace = number // 4 % _NAMESPACES
-    group, resource = _KINDS[number % len(_KINDS)]
-    place = ObjectLocation(group, "v1", resource, f"team-{namespace}", f"object-{number}")
-    operation = DELETE if is_always else UPDATE
-    versions = [deployment(place.name, replicas=replicas) for replicas in (1, 2)]
-    body = compress_body(build_history_entry_body(operation, place, *versions))
-    at = datetime.now(UTC) - timedelta(seconds=50 * number)
-    entry = HistoryEntry(
-        generate_entry_name(),
-        at,
-        at + timedelta(days=7),
-        operation,
-        place,
-        uid=str(uuid.uuid4()),
-        agents=() if is_always else ("kiro",),
-        username="pipeline" if is_always else "kiro",
-        namespace_uid=str(uuid.UUID(int=namespace)),
-        size=len(body),
-        sealed=resource == "secrets",
-        always=is_always,
-    )
-    return path("configmaps", namespace=_STORE), build_entry_config_map(entry, body, "default", {})
-
-
-def _add_secrets(cluster):
-    """They are in the namespace of the newest row."""
-    cluster.api.create(path("namespaces"), manifest("Namespace", "team-0"))
-    for number in range(_SECRETS):
-        secret = manifest("Secret", f"theirs-{number}", stringData={"key": "x" * 50_000})
-        cluster.api.create(path("secrets", namespace="team-0"), secret)
+def _count_reads(cluster: Cluster) -> int:
+    metrics = cluster.api.request("GET", "/metrics").message
+    return round(sum(map(float, _READS.findall(metrics))))
