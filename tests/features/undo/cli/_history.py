@@ -318,7 +318,11 @@ class HistoryCluster(FakeRetentionCluster):
             ]
             if "fieldSelector" in options:
                 field, _, value = options["fieldSelector"].partition("=")
-                items = [item for item in items if get_string(item, *field.split(".")) == value]
+                steps = field.removesuffix("!").split(".")
+                is_negated = field.endswith("!")
+                items = [
+                    item for item in items if (get_string(item, *steps) == value) != is_negated
+                ]
             start = int(options.get("continue", 0))
             end = start + int(options["limit"])
             return {

@@ -88,6 +88,6 @@ def _find_planned_deletions(
     for roots in accidents:
         selection = Selection(SelectionKind.CHANGES, history, causes=roots, cascades=found.cascades)
         with suppress(CountersignError):
-            steps = join_objects(context, selection).steps
+            steps = join_objects(context, selection, index).steps
             planned[roots[0]] = {change.entry for step in steps for change in step.deletions}
     return planned

@@ -8,7 +8,7 @@ step. A plan comes about in four parts:
    function in `contents.py`, `helm_upgrades.py`, `needed.py` or `outside.py`. `needs.py` says what
    an object needs, `absent.py` which of that is missing, and `needed_copies.py` where the history
    has a copy. `belonging.py` decides which cluster-scoped objects belong to the application, with
-   the help of `callbacks.py`.
+   the help of `callbacks.py`. `outside_index.py` finds those faster for the list's many plans.
 2. Each object gets its action as it joins. `objects.py` chooses it: `rewind.py` reverts the changes
    in memory, and `compare.py` compares the result with the live object. `unrestored.py` sets aside
    the copies that the step cannot restore too. `volumes.py` has the rules for PVCs, and `helm.py`

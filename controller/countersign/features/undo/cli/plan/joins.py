@@ -14,6 +14,7 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan import contents, helm_upgrades, needed, outside
 from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.helm import rewind_uninstalled_revisions
+from countersign.features.undo.cli.plan.outside_index import OutsideIndex
 from countersign.features.undo.cli.plan.step import JoinReason
 from countersign.features.undo.cli.select.selection import Selection
 
@@ -47,12 +48,14 @@ _JOINS: Final = (
 )
 
 
-def join_objects(context: Context, selection: Selection) -> Draft:
+def join_objects(
+    context: Context, selection: Selection, index: OutsideIndex | None = None
+) -> Draft:
     """Applies `_JOINS` in their order. Each step gets the first reason that held for its object.
 
     Raises CountersignError.
     """
-    draft = Draft(selection, selection.history)
+    draft = Draft(selection, selection.history, outside_index=index)
     reasons: dict[str, JoinReason] = {}
     for timing, group in groupby(_JOINS, key=lambda join: join.timing):
         joins = list(group)

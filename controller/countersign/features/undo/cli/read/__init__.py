@@ -6,12 +6,14 @@ The history. Start with `history.py`, which defines the `History`: an immutable 
 that knows which namespaces it covers. `history_store.py` finds the namespace that stores the
 entries, and `history_reader.py` reads them into a `History`. `history_filter.py` matches entries
 against the user's arguments. `cascades.py` finds out which deletions belong together, and
-`hooks.py` which of them only cleaned up after a hook of Helm or Argo CD.
+`hooks.py` which of them only cleaned up after a hook of Helm or Argo CD. `entries_by_name.py` is an
+index for matching many names.
 
 The deletion records. `records.py` lists these ConfigMaps, which the operator writes.
 `change_requests.py` reads the ChangeRequests, which say who approved what.
 
-The live objects. `live.py` reads them into the three types of `presence.py`, and `kinds.py` asks the
+The live objects. `cache.py` remembers them for the commands that write nothing.
+`live.py` reads them into the three types of `presence.py`, and `kinds.py` asks the
 API server which kinds it serves.
 The remaining files each answer one question: who owns what (`dependents.py`), which pods use a PVC
 (`claims.py`), why a deletion does not finish (`blockers.py`), whether a Service has a ready

@@ -96,7 +96,9 @@ class History(NamedTuple):
         namespaces = self.by_namespace.keys() if scope.namespaces is None else scope.namespaces
         entries: list[HistoryEntry] = []
         for namespace in sorted(namespaces):
-            entries += filter(scope.includes, self.by_namespace.get(namespace, ()))
+            entries += self.by_namespace.get(namespace, ())
+        if scope.since or scope.is_ordinary:
+            return list(filter(scope.includes, entries))
         return entries
 
     def list_ordinary_entries(self, scope: HistoryScope) -> list[HistoryEntry]:

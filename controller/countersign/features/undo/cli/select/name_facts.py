@@ -8,6 +8,7 @@ from typing import NamedTuple
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.cascades import list_namesakes
 from countersign.features.undo.cli.read.change_requests import read_requested_deletion
+from countersign.features.undo.cli.read.entries_by_name import EntriesByName
 from countersign.features.undo.cli.read.history import (
     History,
     build_scope,
@@ -156,13 +157,16 @@ def _match_names(
     namespaces = {entry.place.namespace for entry in oldest_first}
     for record in records:
         namespaces.update(record.namespaces)
+    by_name = EntriesByName(oldest_first)
     entries = {}
     for name in wanted.names:
         qualified = wanted.qualify(name)
         if qualified in by_object or qualified in targets:
             entries[name] = by_object.get(qualified, [])
         else:
-            matching = filter(wanted._replace(names=[name]).matches_entry, oldest_first)
+            matching = filter(
+                wanted._replace(names=[name]).matches_entry, by_name.list_candidates(name)
+            )
             # A chart often gives its ClusterRole the name of its namespace.
             entries[name] = [
                 entry for entry in matching if not (entry.is_cluster_copy and name in namespaces)
