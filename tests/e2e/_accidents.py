@@ -50,8 +50,10 @@ class Accident:
         left = read_objects(self.api, self.application.paths)
         self.deleted = [url for url in self.original if url not in left]
         self.uncopied.update(url for url in self.deleted if get_resource(url) == "endpoints")
-        uids = {self.get_uid(url) for url in {*self.deleted, *self.edited} - self.uncopied}
-        wait_until_recorded(self.api, self.namespaces, uids)
+        copied = {*self.deleted, *self.edited} - self.uncopied
+        if "default values" in self.story:  # Only the deletion record has a PVC's copy.
+            copied = {url for url in copied if get_resource(url) != "persistentvolumeclaims"}
+        wait_until_recorded(self.api, self.namespaces, set(map(self.get_uid, copied)))
         for request in self.requests.values():
             self.cluster.wait_for(request, "Executed")
         aftermath = {
@@ -82,6 +84,8 @@ class Accident:
         users = self.dice.sample(("alice", self.machine, AGENT), 2)
         if "alice deletes" in self.story:
             users[0] = "alice"
+        if "default values" in self.story:
+            users[0] = AGENT
         if "uninstall" in self.story:
             self._uninstall(self.machine if users[0] == AGENT else users[0])
         elif "database" in self.story:
@@ -158,20 +162,30 @@ class Accident:
         def send():
             return self.cluster.send(user, "DELETE", url, {"propagationPolicy": policy})
 
+        if url == application.database and "default values" in self.story:
+            # The operator needs a moment to learn that this kind owns workloads.
+            waiting.until_denied(lambda: self.cluster.delete(user, url, dry_run=True), url)
         answer = send()
         if answer.outcome == "Pending":
+            print("bob approves it")
             self.requests[url] = answer.request
             self.cluster.approve(answer.request)
             self.cluster.wait_for(answer.request, "Approved")
             answer = send()
         assert answer.ok or answer.status == 404, answer
         self.api.wait_gone(url, timeout=120)
-        if url in application.children and url in application.claims:
+        if (
+            url in application.children
+            and "disk goes with its owner" in self.story
+            and url in application.claims
+        ):
             self.api.wait_gone(application.claims[url])
         if url in (application.database, application.definition):
             # The garbage collector needs up to 30 seconds to learn of a new kind.
             for child in application.children:
                 self._delete(self.machine, child)
+            if "operator deletes the disk" in self.story:
+                self._delete(self.machine, application.disk)
 
     # --- newer objects ---
 

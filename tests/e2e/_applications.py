@@ -40,6 +40,8 @@ class Application:
         self.database = ""
         self.children = []
         """What the operator creates for the custom resource `database`, and deletes after it."""
+        self.disk = ""
+        """The database's PVC, if it has no owner."""
         self.monitor = ""
         """It is in the database's manifest, but has no reference to it."""
         self.web = self._draw_workload("web")
@@ -181,11 +183,24 @@ class Application:
             self._add_claim_template(server)
             policy = {"whenDeleted": "Delete"}
             self.objects[server]["spec"]["persistentVolumeClaimRetentionPolicy"] = policy
+        elif "unowned disk" in self.story:
+            self._draw_disk(server, pod)
         service = manifest("Service", "db", {"selector": {"app": "db"}, "clusterIP": "None"})
         self.children = [password, server, self._add(service)]
+        if "default values" in self.story:  # An owned Secret would have no copy.
+            self.children.remove(password)
         if "owners" in self.story:
             for child in self.children:
                 self.needs[child].add(self.database)
+
+    def _draw_disk(self, server, pod):
+        if self.dice.random() < 0.5:
+            self._add_claim_template(server)
+            self.disk = self.claims[server]
+            return
+        pod["volumes"].append({"name": "data", "persistentVolumeClaim": {"claimName": "tables"}})
+        self.disk = self._add(_build_claim("tables"))
+        self.needs[server].add(self.disk)
 
 
 def get_name(url):

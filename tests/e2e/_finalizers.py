@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, build_crd, deployment, manifest, unique_name
+from tests.controlplane.objects import MERGE, build_crd, deployment, manifest, pod, unique_name
 from tests.e2e._applications import get_collection, get_name, get_resource
 from tests.e2e._undo_facts import erase_entries, read_objects, wait_until_recorded
 
@@ -24,6 +24,7 @@ class Operator:
         self.namespace = f"operator-{application.token}"
         self.deployment = path("deployments", "operator", namespace=self.namespace)
         self.binding = path("clusterrolebindings", self.namespace)
+        self.slow_pod = path("pods", "slow", namespace=application.namespace)
         self.objects = self._build_objects()
         self.has_deleted_data = False
 
@@ -106,17 +107,39 @@ class Operator:
         """Deletes the database, its CRD or its namespace. Returns that one's path."""
         application = self.application
         url = application.database
-        doomed = [application.database]
         if "crd" in self.story:
             url = application.definition
         elif "namespace" in self.story:
             url = path("namespaces", application.namespace)
-            doomed = [inside for inside in application.paths if url.removeprefix("/api") in inside]
         self._delete(user, url)
-        waiting.until(
-            lambda: not read_objects(self.api, doomed), "the deletion was to begin", timeout=120
-        )
+        if "slow pod" in self.story:  # Kubernetes deletes nothing else until the pods are gone.
+            self._wait_until_deleting([self.slow_pod])
+        else:
+            self.wait_until_stranded()
         return url
+
+    def wait_until_stranded(self):
+        application = self.application
+        doomed = [application.database]
+        if "namespace" in self.story:
+            doomed = [url for url in application.paths if f"/{application.namespace}/" in url]
+        self._wait_until_deleting(doomed)
+
+    def _wait_until_deleting(self, urls):
+        waiting.until(
+            lambda: not read_objects(self.api, urls), "the deletion was to begin", timeout=120
+        )
+
+    @contextmanager
+    def running_slow_pod(self):
+        """No kubelet ends it. Without its node, Kubernetes would collect it."""
+        with self.api.temporary(path("nodes"), manifest("Node", self.namespace)):
+            slow = pod("slow", nodeName=self.namespace, terminationGracePeriodSeconds=1800)
+            self.api.create(get_collection(self.slow_pod), slow)
+            try:
+                yield
+            finally:
+                self.api.delete(self.slow_pod, {"gracePeriodSeconds": 0})
 
     def _delete(self, user, url):
         print(f"{user} deletes {url}")

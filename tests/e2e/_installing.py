@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
-from tests.controlplane.objects import MERGE, build_crd, manifest, pod_spec, volume
+from tests.controlplane.objects import DEFAULT, MERGE, build_crd, manifest, pod_spec, volume
 from tests.e2e._applications import (
     FLUX_GROUP,
     READABLE_GROUP,
@@ -18,7 +18,7 @@ from tests.e2e._applications import (
     get_resource,
     is_cluster_scoped,
 )
-from tests.e2e._recording import find_webhook_entry, recording_by_default
+from tests.e2e._recording import find_webhook_entry, recording_by_default, wait_until_recording
 from tests.e2e._undo_facts import erase_entries, list_unready, read_objects, wait_until_recorded
 
 DRIVER = "disk.example.com"
@@ -57,6 +57,18 @@ def recording_environment(cluster):
                 f"the operator was to discover {group}",
             )
         yield name
+
+
+@contextmanager
+def default_values(cluster):
+    """Inside `recording_environment`, the environment `default` is as the chart creates it."""
+    cluster.api.patch(DEFAULT, {"spec": {"recordDeletions": None}})
+    wait_until_recording(cluster, "default", is_recording=False)
+    try:
+        yield
+    finally:
+        cluster.api.patch(DEFAULT, {"spec": {"recordDeletions": "Always"}})
+        wait_until_recording(cluster, "default")
 
 
 @contextmanager
@@ -137,13 +149,15 @@ def _move_records(cluster, application):
 
 
 def wait_until_running(api, application, urls):
-    """Waits until the objects exist, the workloads are ready, and the disks are retained."""
+    """Waits until the objects exist, the workloads are ready, and the disks have their policy."""
+    policy = "Delete" if "default values" in application.story else "Retain"
 
     def find_obstacle():
         live = read_objects(api, urls)
         waited_for = [*(set(urls) - live.keys()), *list_unready(live)]
         for url, document in live.items():
-            if get_resource(url) == "persistentvolumeclaims" and not _is_retained(api, document):
+            is_claim = get_resource(url) == "persistentvolumeclaims"
+            if is_claim and _read_reclaim_policy(api, document) != policy:
                 waited_for.append(url)
         if application.autoscaler in live:
             minimum = live[application.autoscaler]["spec"]["minReplicas"]
@@ -154,11 +168,11 @@ def wait_until_running(api, application, urls):
     waiting.until_no_obstacle(find_obstacle, "the application was to run", timeout=90, pause=0.5)
 
 
-def _is_retained(api, claim):
+def _read_reclaim_policy(api, claim):
     if claim["status"].get("phase") != "Bound":
-        return False
+        return ""
     disk = api.get(path("persistentvolumes", claim["spec"]["volumeName"]))
-    return disk["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+    return disk["spec"]["persistentVolumeReclaimPolicy"]
 
 
 @contextmanager
@@ -171,6 +185,7 @@ def playing_controllers(api, application):
             _start_pods(api, application.namespace)
             if any("/persistentvolumeclaims/" in url for url in application.paths):
                 _provision_disks(api, application.namespace)
+                _delete_released_disks(api, application.namespace)
             if application.autoscaler:
                 _scale_to_minimum(api, application)
 
@@ -206,6 +221,14 @@ def _provision_disks(api, namespace):
             disk["spec"]["storageClassName"] = STORAGE_CLASS
             disk["metadata"]["annotations"] = {"pv.kubernetes.io/provisioned-by": DRIVER}
             api.request("POST", path("persistentvolumes"), disk)
+
+
+def _delete_released_disks(api, namespace):
+    for disk in api.list(path("persistentvolumes")):
+        spec = disk["spec"]
+        state = (disk["status"].get("phase"), spec["persistentVolumeReclaimPolicy"])
+        if state == ("Released", "Delete") and spec["claimRef"]["namespace"] == namespace:
+            api.request("DELETE", path("persistentvolumes", disk["metadata"]["name"]))
 
 
 def _scale_to_minimum(api, application):

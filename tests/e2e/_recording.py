@@ -14,7 +14,7 @@ def find_webhook_entry(cluster):
     return next(entries, None)
 
 
-def wait_until_recording(cluster, namespace):
+def wait_until_recording(cluster, namespace, *, is_recording=True):
     def is_selected():
         entry = find_webhook_entry(cluster)
         if entry is None:
@@ -22,7 +22,9 @@ def wait_until_recording(cluster, namespace):
         [term] = entry["namespaceSelector"]["matchExpressions"]
         return (namespace in term["values"]) == (term["operator"] == "In")
 
-    waiting.until(is_selected, f"deletions in {namespace} were to be recorded")
+    waiting.until(
+        lambda: is_selected() == is_recording, f"recording in {namespace} was to be {is_recording}"
+    )
     wait_for_admission_reload(cluster.api)
 
 

@@ -1,5 +1,7 @@
 """Draws what happens in one story of test_undo_applications.py. A seed decides all of it."""
 
+import random
+
 ACCIDENTS = ("uninstall", "database", "crd", "objects", "namespace", "workloads", "edits")
 
 _TRAITS = (
@@ -42,7 +44,10 @@ _IMPLIED = {
     "pod quota": {"--wait"},
 }
 FEATURES = {*ACCIDENTS, *_NEWER_OBJECTS, *_OBSTACLES, *(trait[0] for trait in _TRAITS)}
-FEATURES.add("unrelated stuck crd")
+FEATURES |= {"unrelated stuck crd", "on call", "default values"}
+FEATURES |= {"unowned disk", "operator deletes the disk"}
+_APPROVABLE = ("database", "namespace", "workloads")
+"""With the chart's default values, only an approved deletion has copies."""
 
 _WIDE_ROLES = ("role for all groups", "cluster-admin")
 _OPERATOR_CHOICES = (
@@ -59,7 +64,7 @@ _OPERATOR_CHOICES = (
     ("one deleter", "two deleters"),
     ("readable kind", "unreadable kind"),
 )
-OPERATOR_FEATURES = {"unrelated stuck crd"}.union(*_OPERATOR_CHOICES)
+OPERATOR_FEATURES = {"unrelated stuck crd", "on call", "slow pod"}.union(*_OPERATOR_CHOICES)
 
 
 def draw_story(dice, seed):
@@ -79,13 +84,35 @@ def draw_story(dice, seed):
             story.add(trait)
     if seed % 2:
         story.add("unrelated stuck crd")
+    _draw_setting(random.Random(f"setting {seed}"), story)
     return story
 
 
-def draw_operator_story(dice):
+def _draw_setting(dice, story):
+    """Who undoes first, how the chart was installed, and what becomes of the database's disk."""
+    if dice.random() < 0.3:
+        story.add("on call")
+    if dice.random() < 0.4 and not story.isdisjoint(_APPROVABLE):
+        story.add("default values")
+        story -= {"alice deletes", "unreadable kind", "record elsewhere"}
+        if "custom resource" in story:
+            story.add("owners")  # Otherwise its deletion needs no approval.
+    if "custom resource" in story and "disk goes with its owner" not in story:
+        if dice.random() < 0.7:
+            story.add("unowned disk")
+        if dice.random() < 0.7 and "unowned disk" in story and story & {"database", "crd"}:
+            story.add("operator deletes the disk")
+
+
+def draw_operator_story(dice, seed):
     """Returns the OPERATOR_FEATURES of a story in which a database is deleted after its operator."""
     story = {"custom resource", *map(dice.choice, _OPERATOR_CHOICES)}
     # A wide role reaches the unrelated objects too, and no test can wait until they are an hour old.
     if story.isdisjoint(_WIDE_ROLES) and dice.random() < 0.7:
         story.add("unrelated stuck crd")
+    setting = random.Random(f"setting {seed}")
+    if setting.random() < 0.4:
+        story.add("on call")
+    if setting.random() < 0.5 and "namespace" in story:
+        story.add("slow pod")
     return story

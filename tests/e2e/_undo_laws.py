@@ -1,4 +1,4 @@
-"""The oracle: it runs commands as Alice, and judges them by the first five laws.
+"""The oracle: it runs commands as one person, and judges them by the first five laws.
 
 The laws are in test_undo_applications.py. A command's selection is known only within bounds. Status
 0 is judged by what it surely selects, and status 1 by all that it may concern.
@@ -14,7 +14,7 @@ from typing import NamedTuple
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.errors import WaitFailed
-from tests.e2e._applications import get_name
+from tests.e2e._applications import get_name, get_resource, is_cluster_scoped
 from tests.e2e._undo_facts import (
     collecting_writes,
     count_ready_pods,
@@ -42,12 +42,13 @@ class Run(NamedTuple):
 
 
 class Oracle:
-    def __init__(self, accident, alice):
+    def __init__(self, accident, person):
         self.accident = accident
         self.application = accident.application
         self.story = accident.story
         self.api = accident.api
-        self.alice = alice
+        self.person = person
+        self.is_on_call = person.name != "alice"
         self.entries = read_entries(self.api, accident.namespaces)
         self.urls = {accident.get_uid(url): url for url in accident.original}
         self.violations = []
@@ -61,9 +62,9 @@ class Oracle:
 
     def run(self, command):
         before = self.read()
-        with collecting_writes(self.accident.cluster, "alice@example.com") as writes:
-            ran = self.alice.run(command, timeout=240)
-        print(f"$ {command}\n{ran.text}exit status {ran.code}")
+        with collecting_writes(self.accident.cluster, f"{self.person.name}@example.com") as writes:
+            ran = self.person.run(command, timeout=240)
+        print(f"{self.person.name}$ {command}\n{ran.text}exit status {ran.code}")
         assert "Traceback" not in ran.text
         return Run(command, ran.code, ran.text, writes, before, self.read())
 
@@ -76,6 +77,7 @@ class Oracle:
             self.report(4, command, "it does not run as printed")
             return first, first
         self._judge_harm(first)
+        self._judge_words(first)
         runs = [first]
         if first.writes:  # Otherwise the second run would meet the same cluster as the first.
             runs.append(self.run(f"{command} --yes"))
@@ -126,10 +128,13 @@ class Oracle:
             self.report(1, run.command, "status 1, but nothing is missing")
 
     def _list_shortfalls(self, urls, live):
-        shortfalls = [f"{url} is not back" for url in sorted(urls & self.list_missing(live))]
+        missing = self.list_missing(live)
+        shortfalls = [f"{url} is not back" for url in sorted(urls & missing)]
         for url in sorted(urls & live.keys() - set(self.accident.edited)):
             absent = self.application.needs[url] - live.keys()
             shortfalls += [f"{url} lacks {needed}" for needed in sorted(absent)]
+            if url in self.accident.deleted and self.application.claims.get(url) in missing:
+                shortfalls.append(f"{url} lacks its old disk")
         database = self.application.database
         has_lost_objects = "unreadable kind" in self.story and database in self.accident.uncopied
         if has_lost_objects and self.application.definition in urls and database not in live:
@@ -138,6 +143,8 @@ class Oracle:
 
     def _cannot_tell(self, concerned):
         application = self.application
+        if self.is_on_call and not all(map(_is_readable_on_call, concerned)):
+            return True
         if "unreadable kind" in self.story and application.definition in self.accident.deleted:
             return application.definition in concerned
         # The operator lists a namespace's contents only when its deletion is approved.
@@ -189,7 +196,7 @@ class Oracle:
         application = self.application
         groups = (
             {*application.release, *application.records, application.helm_release},
-            {application.definition, application.database, *application.children},
+            {application.definition, application.database, application.disk, *application.children},
             *map(set, application.claims.items()),
         )
         related = set(urls)
@@ -223,8 +230,17 @@ class Oracle:
 
     # --- laws 4 and 5 ---
 
+    def _judge_words(self, run):
+        if self.is_on_call and "for the roles" in run.text:
+            self.report(4, run.command, "it advises asking for the roles that she has")
+        if "Do not run this undo again" in run.text and "nothing is restored twice" in run.text:
+            self.report(4, run.command, "it advises for and against a second run")
+        has_all_copies = not (self.accident.uncopied or "secret that never existed" in self.story)
+        if "no copy" in run.text and has_all_copies and self.list_restorable():
+            self.report(4, run.command, "it denies a copy that exists")
+
     def judge_losses(self, law, run):
-        """Nothing goes, and contents change only back to the old ones, where Alice asked for it."""
+        """Nothing goes, and contents change only back to the old ones, where the user asked for it."""
         for url, document in run.before.items():
             allowed = [get_contents(document)]
             if "--replace" in run.command or url in self.accident.edited:
@@ -260,6 +276,13 @@ class Oracle:
             waiting.until(lambda: holds(self.read()), "pods", timeout=timeout, pause=1)
             return True
         return False
+
+
+def _is_readable_on_call(url):
+    is_custom = ".example.com/" in url or get_resource(url) == "helmreleases"
+    return not (
+        is_custom or is_cluster_scoped(url) or get_resource(url) in ("secrets", "endpoints")
+    )
 
 
 def _parse_command(command):

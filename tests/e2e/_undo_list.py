@@ -13,7 +13,7 @@ class DeletionList:
         """The story's lines by their commands, as they were last read."""
 
     def read(self):
-        listed = self.oracle.alice.run(UNDO)
+        listed = self.oracle.person.run(UNDO)
         print(f"$ {UNDO}\n{listed.text}")
         assert listed.code == 0
         names = [self.accident.application.token, *self.accident.requests.values()]

@@ -1,6 +1,7 @@
 """Somebody destroys all or a part of a random application, and Alice runs what `undo` lists.
 
-She runs each command as a dry run, for real, and again, and then follows its advice. The laws:
+She runs each command as a dry run, for real, and again, and then follows its advice. In some stories,
+somebody on call tries first, or the chart has its default values. The laws:
 
 1. Status 0 if and only if every selected change is undone, nothing is missing, and, with `--wait`,
    the workloads are ready.
@@ -23,17 +24,19 @@ UNDO_MODEL_PLUGIN the commit whose plugin Alice uses.
 import os
 import random
 from contextlib import ExitStack
+from dataclasses import replace
 
 import pytest
 
 from tests.compatibility.released import unpack
-from tests.controlplane.objects import unique_name
+from tests.controlplane.api import path
+from tests.controlplane.objects import deployment, unique_name
 from tests.e2e._accidents import AGENT, Accident
 from tests.e2e._applications import (
     Application,
 )
 from tests.e2e._finalizers import Operator, remove_finalizers, unrelated_stuck_crd
-from tests.e2e._installing import installed, recording_environment
+from tests.e2e._installing import default_values, installed, recording_environment
 from tests.e2e._stories import FEATURES, OPERATOR_FEATURES, draw_operator_story, draw_story
 from tests.e2e._undo_facts import erase_entries, read_objects
 from tests.e2e._undo_laws import Oracle
@@ -41,11 +44,12 @@ from tests.e2e._undo_list import DeletionList
 from tests.e2e._undo_output import UNDO, list_advice
 from tests.e2e._undoing import run_listed_commands
 from tests.e2e._versions import Plugin
+from tests.support.on_call import create_namespace_undoer
 from tests.support.person import ShellUser
 
-FIXED_SEEDS = (191, 374, 708, 6670, 299, 1324, 2548, 19121)
+FIXED_SEEDS = (191, 374, 176, 708, 6670, 299, 1324, 2548, 19121)
 """Chosen so that no feature hides the effect of another."""
-OPERATOR_SEEDS = (623, 203, 439, 346)
+OPERATOR_SEEDS = (14, 623, 203, 439, 346, 25, 56)
 MAX_ROUNDS = 3
 
 
@@ -59,11 +63,11 @@ def choose_seeds(fixed, in_ci):
 
 
 class Recovery:
-    """What Alice does after the accident."""
+    """What a person does after the accident."""
 
-    def __init__(self, accident, alice):
+    def __init__(self, accident, person):
         self.accident = accident
-        self.oracle = Oracle(accident, alice)
+        self.oracle = Oracle(accident, person)
         self.list = DeletionList(self.oracle)
         self.tried = set()
         self.flags = ""
@@ -72,10 +76,13 @@ class Recovery:
         if "--wait" in accident.story:
             self.flags += " --wait=3s"
 
-    def play(self):
+    def try_listed_commands(self):
         commands = self._list_commands()
         self.list.check_latest_is_listed()
-        failed = self._try_all(commands)
+        return self._try_all(commands)
+
+    def play(self):
+        failed = self.try_listed_commands()
         if self.accident.obstacles:
             self.accident.remove_obstacles()
             self.tried.clear()
@@ -115,6 +122,7 @@ class Recovery:
         missing = self.oracle.list_missing(first.after)
         has_mended = self.oracle.list_missing(first.before) - missing
         is_hindered = self.accident.obstacles or self.accident.uncopied
+        is_hindered = is_hindered or self.oracle.is_on_call
         if is_advice and first.status and not (has_mended or remedy or is_hindered):
             self.oracle.report(4, command, "it was advised, but mends nothing")
         failed = []
@@ -170,37 +178,65 @@ def alice(cluster, tmp_path_factory):
     return ShellUser.at(cluster.paths, "alice", folder)
 
 
+@pytest.fixture(scope="module")
+def call_in(cluster, alice):
+    """Returns a function that creates somebody on call for a namespace, with Alice's plugin."""
+
+    def create(namespace):
+        if not cluster.api.exists(path("namespaces", namespace)):
+            namespace = cluster.namespace("team")
+        person = create_namespace_undoer(cluster, namespace, alice.folder / unique_name("call"))
+        return replace(person, environment=alice.environment | person.environment)
+
+    # As in any cluster where agents work, a deletion was approved in another team's namespace.
+    elsewhere = path("deployments", namespace=cluster.namespace("elsewhere"))
+    cluster.api.create(elsewhere, deployment("report", replicas=0))
+    cluster.send_with_approval(lambda: cluster.delete(AGENT, f"{elsewhere}/report")).passed()
+    return create
+
+
 def test_fixed_seeds_cover_every_feature():
     stories = [draw_story(random.Random(seed), seed) for seed in FIXED_SEEDS]
     assert FEATURES.difference(*stories) == set()
-    stories = [draw_operator_story(random.Random(seed)) for seed in OPERATOR_SEEDS]
+    stories = [draw_operator_story(random.Random(seed), seed) for seed in OPERATOR_SEEDS]
     assert OPERATOR_FEATURES.difference(*stories) == set()
 
 
-@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=2))
-def test_undo_obeys_the_laws(cluster, environment, machine, alice, tmp_path, seed):
+@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=3))
+def test_undo_obeys_the_laws(cluster, environment, machine, alice, call_in, tmp_path, seed):
     dice = random.Random(seed)
     story = draw_story(dice, seed)
     print(f"story {seed}: {', '.join(sorted(story))}")
-    application = Application(dice, story, cluster.inside(environment))
+    violations = []
     with ExitStack() as stack:
         if "unrelated stuck crd" in story:
             stack.enter_context(unrelated_stuck_crd(cluster.api))
+        environments = [environment]
+        if "default values" in story:
+            environments = []
+            stack.enter_context(default_values(cluster))
+        application = Application(dice, story, cluster.inside(*environments))
         stack.enter_context(installed(cluster, application, machine, tmp_path / "chart"))
         accident = Accident(cluster, application, machine)
         stack.enter_context(accident.cleanup)
         accident.happen()
+        if "on call" in story:
+            attempt = Recovery(accident, call_in(application.namespace))
+            attempt.try_listed_commands()
+            violations += attempt.oracle.violations
         recovery = Recovery(accident, alice)
         recovery.play()
-    violations = recovery.oracle.violations
+        violations += recovery.oracle.violations
     assert not violations, "\n".join(violations)
 
 
 @pytest.mark.parametrize("seed", choose_seeds(OPERATOR_SEEDS, in_ci=1))
-def test_undo_never_finishes_the_destruction(cluster, environment, machine, alice, tmp_path, seed):
+def test_undo_never_finishes_the_destruction(
+    cluster, environment, machine, alice, call_in, tmp_path, seed
+):
     api = cluster.api
     dice = random.Random(seed)
-    story = draw_operator_story(dice)
+    story = draw_operator_story(dice, seed)
     print(f"story {seed}: {', '.join(sorted(story))}")
     application = Application(dice, story, cluster.inside(environment))
     with ExitStack() as stack:
@@ -210,11 +246,24 @@ def test_undo_never_finishes_the_destruction(cluster, environment, machine, alic
         operator = stack.enter_context(Operator(cluster, application).installed())
         erase_entries(api, "")  # Otherwise `undo` would offer those of other tests.
         operator.remove(machine if "two deleters" in story else "alice")
-        stuck = operator.strand_database("alice")
-
-        answers = run_listed_commands(alice, operator)
+        people = [alice]
+        if "on call" in story:
+            people.insert(0, call_in(operator.namespace))
+        with ExitStack() as shutdown:
+            if "slow pod" in story:
+                shutdown.enter_context(operator.running_slow_pod())
+            stuck = operator.strand_database("alice")
+            for person in people:
+                answers = run_listed_commands(person, operator)
+                assert not operator.is_working()
+                assert {ran.code for ran in answers} == {1}
+        operator.wait_until_stranded()
+        operator.reconcile()
         assert not operator.has_deleted_data
-        assert {(ran.code, ran.text.count("Still terminating")) for ran in answers} == {(1, 1)}
+        if "slow pod" in story:
+            assert any(f"{application.namespace}/slow" in ran.text for ran in answers)
+        else:
+            assert {ran.text.count("Still terminating") for ran in answers} == {1}
 
         remove_finalizers(api, application.database)
         api.wait_gone(stuck, timeout=120)
