@@ -19,5 +19,6 @@ The remaining files each answer one question: who owns what (`dependents.py`), w
 (`claims.py`), why a deletion does not finish (`blockers.py`), whether a Service has a ready
 endpoint (`backends.py`), and who has which permissions today (`access.py`). `terminating.py` finds
 the custom resources that finalizers hold, and `operators.py` whose pods could run those.
-`custom_kinds.py` lists the kinds that such objects can have.
+`custom_kinds.py` lists the kinds that such objects can have. `permissions.py` asks what the user may
+do, and `recorded_kinds.py` finds the plural of a kind whose CRD is gone.
 """
