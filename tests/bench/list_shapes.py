@@ -78,19 +78,6 @@ def build_redeployed(numbers: range) -> Iterator[Json]:
             yield _place(settings, namespace)
 
 
-def build_edited(numbers: range) -> Iterator[Json]:
-    """An agent updates each ConfigMap and Secret twice."""
-    for number in numbers[::2]:
-        namespace = f"team-{number // 4 % _NAMESPACES}"
-        uid = str(uuid.uuid4())
-        first, second, third = (
-            _place(_build_settings(number // 2, value), namespace, uid) for value in "123"
-        )
-        yield from _record(_date(number + 1), first, second)
-        yield from _record(_date(number), second, third)
-        yield third
-
-
 def build_large_secrets(numbers: range) -> Iterator[Json]:
     """They have 50 kB each, and are in the namespace of the newest entry."""
     data = {"key": base64.b64encode(b"x" * 50_000).decode()}

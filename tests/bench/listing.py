@@ -47,7 +47,6 @@ class _Shape(NamedTuple):
 _SHAPES = (
     _Shape("Previews", list_shapes.build_previews, "undo --list-all", lambda size: size // 10),
     _Shape("Redeployed", list_shapes.build_redeployed, "undo", lambda _: 1),
-    _Shape("Edited", list_shapes.build_edited, "changes", lambda size: size // 2),
 )
 
 
@@ -110,7 +109,7 @@ def _measure_growth(cluster: Cluster, alice: ShellUser, shape: _Shape) -> bool:
 
 def _measure_plugin(alice: ShellUser, command: str, rows: int) -> MeasuredCommand:
     run = measure_command(alice, "kubectl", "countersign", *command.split())
-    if len(re.findall(r"(?m)^change-| ago ", run.output)) != rows:
+    if run.output.count(" ago ") != rows:
         raise BenchError(f"{command} did not print {rows} rows:\n{run.output[:3000]}")
     return run
 

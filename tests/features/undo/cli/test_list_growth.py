@@ -36,9 +36,9 @@ def spy_on_reads(cluster, is_denied=lambda _path: False):
     return reads
 
 
-def add_secrets(cluster, namespaces, count, prefix="key"):
+def add_secrets(cluster, namespaces, count, prefix="key", value="MQ=="):
     return [
-        cluster.create(build("Secret", f"{prefix}-{number}", f"team-{team}", data={"a": "MQ=="}))
+        cluster.create(build("Secret", f"{prefix}-{number}", f"team-{team}", data={"a": value}))
         for team in range(namespaces)
         for number in range(count)
     ]
@@ -79,12 +79,16 @@ def test_previews_of_one_cleanup_cost_the_same_each(shop, monkeypatch):
     )
     reads = spy_on_reads(shop)
     costs = []
-    for numbers in (range(7), range(7, 28)):
+    for numbers in (range(3), range(3, 12)):
         for number in numbers:
             delete_preview(shop, f"preview-{number}")
+            unrelated = shop.create(build("ClusterRole", f"other-{number}", ""))
+            delete(shop, unrelated, f"user-{number}", is_cluster_copy=True)
         work.clear()
         reads.clear()
-        assert sorted(list_rows(shop)) == sorted(f"preview-{n}" for n in range(numbers.stop))
+        rows = [f"preview-{number}" for number in range(numbers.stop)]
+        rows += [f"clusterroles/other-{number}" for number in range(numbers.stop)]
+        assert sorted(list_rows(shop)) == sorted(rows)
         costs.append((len(reads), dict(work)))
     assert costs[1][0] <= costs[0][0]
     assert costs[1][1] == {name: 4 * amount for name, amount in costs[0][1].items()}
@@ -112,15 +116,15 @@ def test_changes_lists_edited_secrets_but_not_the_history_with_them(shop):
 
 @pytest.mark.parametrize(("namespaces", "count"), [(1, 5), (20, 5)])
 def test_list_ends_early_among_other_secrets_and_proves_no_absence(shop, namespaces, count):
-    add_secrets(shop, 1, 1000, "a-theirs")
+    add_secrets(shop, 1, 1000, "a-theirs", "AAAA" * 12_500)
     places = list(map(locate, add_secrets(shop, namespaces, count)))
     absent = places[0]._replace(name="absent")
     reads = spy_on_reads(shop)
     live = try_reading_live_objects(CachingClient(shop), [*places, absent])
     assert {type(live[place]) for place in places} == {Present}
     assert isinstance(live[absent], Absent)
-    assert max(len(items) for _, items in reads) <= 100
-    assert sum(len(items) for _, items in reads) < 8 * len(live)
+    assert max(len(items) for _, items in reads) <= 20
+    assert sum(len(items) for _, items in reads) < 5 * len(live)
 
 
 @pytest.mark.parametrize("kind", ["Secret", "Service"])

@@ -4,11 +4,13 @@ What it returns may be as old as the command. So never give it to code that writ
 waits.
 """
 
+import json
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
-from itertools import islice
+from math import ceil
 from typing import Any, Final
+from urllib.parse import urlencode
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.history_store import find_history_store
@@ -16,7 +18,7 @@ from countersign.features.undo.cli.read.live import (
     LARGE_KINDS,
     MAX_NAMESPACED_LISTS,
     LiveObjectCache,
-    list_served_kind,
+    list_items,
     plan_reads,
     try_reading_collection,
 )
@@ -28,11 +30,14 @@ from countersign.features.undo.cli.read.presence import (
     Unreadable,
 )
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import JsonObject, get_name, get_namespace
+from countersign.kube.document import JsonObject, get_name, get_namespace, get_string
 
 _MAX_PAGE_SIZE: Final = 100
-_LISTED_PER_NAME: Final = 5
-"""A list of a large kind ends after this many objects for each one that is wanted."""
+_FIRST_PAGE_SIZE: Final = 20
+_PAGE_BYTES: Final = 500_000
+"""A page has about this size, if its objects are like those of the page before."""
+_NAMES_PER_PAGE: Final = 10
+"""A list of a large kind may take one page for this many wanted objects. It then gives up."""
 _MIN_NAMES_IN_NAMESPACE: Final = 5
 _MIN_NAMES_IN_CLUSTER: Final = 100
 
@@ -116,17 +121,22 @@ class CachingClient(LiveObjectCache):
         self, collection: ObjectLocation, wanted: set[ObjectLocation], **parameters: str
     ) -> None:
         """Keeps only the wanted objects. One is absent only if the list has come to its end."""
-        most = _LISTED_PER_NAME * len(wanted)
-        limit = str(min(most, _MAX_PAGE_SIZE))
-        listed = list_served_kind(self, collection.collection_path, limit=limit, **parameters)
-        count = 0
-        with suppress(KubectlError):
-            for document in islice(listed, most):
-                count += 1
+        page_size = _FIRST_PAGE_SIZE
+        following = ""
+        for _ in range(ceil(len(wanted) / _NAMES_PER_PAGE)):
+            query = urlencode({"limit": page_size, **parameters, "continue": following})
+            try:
+                page = self.send_raw_request("get", f"{collection.collection_path}?{query}")
+            except KubectlError:
+                return
+            for document in list_items(page):
                 name = get_name(document)
                 place = collection._replace(namespace=get_namespace(document), name=name)
                 if place in wanted:
                     self._known[place] = Present(document)
-            if count < most:
+            following = get_string(page, "metadata", "continue")
+            if not following:
                 for place in wanted:
                     self._known.setdefault(place, Absent())
+                return
+            page_size = min(ceil(page_size * _PAGE_BYTES / len(json.dumps(page))), _MAX_PAGE_SIZE)

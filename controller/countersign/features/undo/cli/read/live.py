@@ -67,25 +67,29 @@ def list_all_pages(
     `parameters` are further ones of the query, such as `fieldSelector` or the `limit` of a page.
     """
     try:
-        yield from list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
+        yield from _list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
     except KubectlError as error:
         if not error.is_not_found:
             raise
 
 
-def list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
-    """Raises KubectlError, also if the kind does not exist."""
+def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
     following = ""
     while True:
         query = urlencode({"limit": _PAGE_SIZE, **parameters, "continue": following})
         page = cluster.send_raw_request("get", f"{path}?{query}")
-        head = {
-            "apiVersion": get_string(page, "apiVersion"),
-            "kind": get_string(page, "kind").removesuffix("List"),
-        }
-        yield from ({**head, **each} for each in get_list(page, "items"))
+        yield from list_items(page)
         if not (following := get_string(page, "metadata", "continue")):
             return
+
+
+def list_items(page: JsonObject) -> Iterator[JsonObject]:
+    """The items of a built-in kind's list do not name their kind, so this adds it."""
+    head = {
+        "apiVersion": get_string(page, "apiVersion"),
+        "kind": get_string(page, "kind").removesuffix("List"),
+    }
+    return ({**head, **item} for item in get_list(page, "items"))
 
 
 def read_live_objects(cluster: KubectlClient, places: Iterable[ObjectLocation]) -> LiveObjects:
@@ -160,7 +164,7 @@ def _read_collection(
         if len(wanted) == 1:
             return [cluster.send_raw_request("get", min(wanted).api_path)]
         names = {place.name for place in wanted}
-        listed = list_served_kind(cluster, collection.collection_path)
+        listed = _list_served_kind(cluster, collection.collection_path)
         return [document for document in listed if get_name(document) in names]
     except KubectlError as error:
         if not error.is_not_found:
