@@ -22,6 +22,18 @@ async def test_pvcs_are_found_through_a_chain_of_owner_references():
     assert await family.count_losses("Database/none") == Losses(volumes=0, dependents=Dependents())
 
 
+@pytest.mark.parametrize("kind", ["Queue", "queue"])
+async def test_kind_that_joins_a_known_group_is_found(kind):
+    """The operator keeps its resolver for ten minutes."""
+    family = OwnershipGraph(claim1="Database/db", claim2=f"{kind}/jobs")
+    resolver = OwnerResolver(family.api, family.read)
+    await resolver.find_owners(family.object("claim1"))
+    queues = {"kind": "Queue", "name": "queues", "namespaced": True}
+    family.api.world.put("/apis/example.com/v1", {"resources": [queues]})
+    chain = await resolver.find_owners(family.object("claim2"))
+    assert ([owner.resource for owner in chain.owners], chain.unreadable) == (["queues"], ())
+
+
 async def test_openshift_project_is_treated_as_the_namespace_of_the_same_name():
     """OpenShift also serves each namespace as a Project, with the same UID."""
     project = Target("project.openshift.io", "v1", "projects", "shop", "", "the-uid")

@@ -6,7 +6,7 @@ https://kubernetes.io/docs/concepts/architecture/garbage-collection/
 """
 
 import re
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Final
@@ -90,7 +90,7 @@ class OwnerResolver:
         """
         self._api = api
         self._read = read
-        self._served: dict[str, Sequence[JsonObject]] = {}
+        self._served: dict[tuple[str, str], JsonObject | None] = {}  # by API version and kind
         self._known: dict[str, _ResolvedOwner] = {}
 
     async def find_owners(self, document: JsonObject) -> OwnerChain:
@@ -146,25 +146,27 @@ class OwnerResolver:
         if not _API_VERSION.fullmatch(served_in):
             raise NotFoundError(HTTPStatus.NOT_FOUND, "not an API version")
         group, _, version = served_in.rpartition("/")
-        if served_in not in self._served:
-            self._served[served_in] = get_list(
-                await self._api.get(f"/apis/{served_in}" if group else f"/api/{served_in}"),
-                "resources",
-            )
-        for served in self._served[served_in]:
-            served_kind = get_string(served, "kind")
-            plural = get_string(served, "name")
-            if kind in (served_kind, served_kind.lower()) and "/" not in plural:
-                within = namespace if served.get("namespaced") else ""
-                return Target(
-                    group,
-                    version,
-                    plural,
-                    get_string(reference, "name"),
-                    within,
-                    get_string(reference, "uid"),
-                )
-        raise NotFoundError(HTTPStatus.NOT_FOUND, "not served")
+        if (served_in, kind) not in self._served:  # Its CRD may be newer than the last discovery.
+            await self._discover(served_in)
+        served = self._served.setdefault((served_in, kind), None)
+        if served is None:
+            raise NotFoundError(HTTPStatus.NOT_FOUND, "not served")
+        return Target(
+            group,
+            version,
+            get_string(served, "name"),
+            get_string(reference, "name"),
+            namespace if served.get("namespaced") else "",
+            get_string(reference, "uid"),
+        )
+
+    async def _discover(self, api_version: str) -> None:
+        root = "/apis" if "/" in api_version else "/api"
+        for served in get_list(await self._api.get(f"{root}/{api_version}"), "resources"):
+            if "/" not in get_string(served, "name"):
+                kind = get_string(served, "kind")
+                self._served[api_version, kind] = served
+                self._served[api_version, kind.lower()] = served
 
 
 def _build_owner_chain(resolved_owners: Iterable[_ResolvedOwner]) -> OwnerChain:
