@@ -132,9 +132,9 @@ class Operator:
 
     @contextmanager
     def running_slow_pod(self):
-        """No kubelet ends it. Without its node, Kubernetes would collect it."""
+        """No kubelet ends it, so it outlasts its grace period. Without a node, it would be collected."""
         with self.api.temporary(path("nodes"), manifest("Node", self.namespace)):
-            slow = pod("slow", nodeName=self.namespace, terminationGracePeriodSeconds=1800)
+            slow = pod("slow", nodeName=self.namespace, terminationGracePeriodSeconds=10)
             self.api.create(get_collection(self.slow_pod), slow)
             try:
                 yield

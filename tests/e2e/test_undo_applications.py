@@ -261,7 +261,7 @@ def test_undo_never_finishes_the_destruction(
         operator.reconcile()
         assert not operator.has_deleted_data
         if "slow pod" in story:
-            assert any(f"{application.namespace}/slow" in ran.text for ran in answers)
+            assert any("its pods to stop: slow" in ran.text for ran in answers)
         else:
             assert {ran.text.count("Still terminating") for ran in answers} == {1}
 
