@@ -6,11 +6,13 @@ import pytest
 
 from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.dialog import explain_permission_errors
+from countersign.kube.document import get_owner_uids, get_uid
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build
 from tests.features.undo.cli._released import Cluster, replace_pvc_of_a_workload
 from tests.features.undo.cli._retained import HOME, build_manifest
 from tests.features.undo.cli.test_helm import FIRST, install, upgrade
+from tests.features.undo.cli.test_working_application import owned_by
 from tests.support.objects import HOUR, KIRO
 
 
@@ -34,6 +36,7 @@ def undo_three_times(shop, *names, **options):
 @pytest.fixture
 def on_call(shop):
     shop.may = is_allowed_on_call
+    shop.errors["create", STORE] = FORBIDDEN
     return shop
 
 
@@ -63,6 +66,21 @@ def test_workload_is_held_back_with_its_pvc(on_call):
     assert "Cannot undo Deployment shop/db, because it would start without the data" in said
 
 
+def test_object_of_a_hidden_owner_gets_it_back_in_the_administrators_run(on_call):
+    owner = on_call.create(build("Ledger", "db"))
+    service = on_call.create(build("Service", "db", metadata=owned_by(owner)))
+    on_call.delete(owner)
+    on_call.delete(service)
+    on_call.unreadable.add("ledgers")
+    assert [on_call.undo(), on_call.undo()] == [1, 1]
+    assert "1 restored" not in on_call.shown
+    on_call.unreadable.clear()
+    on_call.errors.clear()
+    on_call.may = lambda _: True
+    assert on_call.undo() == 0
+    assert get_owner_uids(on_call.read(service)) == {get_uid(on_call.read(owner))}
+
+
 @pytest.mark.parametrize("names", [(), ("shop/web",)])
 def test_approved_deletion_is_left_to_an_administrator(on_call, names):
     web = on_call.create(build("Service", "web"))
@@ -74,11 +92,15 @@ def test_approved_deletion_is_left_to_an_administrator(on_call, names):
     assert f"you may not end the approval that covers its deletion: {record}" in said
 
 
-def test_nothing_returns_into_a_namespace_whose_deletion_stays_approved(on_call):
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_nothing_returns_into_a_namespace_while_its_deletion_stays_approved(on_call, has_expired):
     settings = on_call.add_deleted_configmap()
     on_call.time += 2 * HOUR
     on_call.approve_deletion(on_call.read(build("Namespace", "shop", "")))
-    assert (undo_three_times(on_call)[0], on_call.read(settings)) == (1, {})
+    if has_expired:
+        on_call.time += 2 * HOUR
+    assert undo_three_times(on_call)[0] == int(not has_expired)
+    assert bool(on_call.read(settings)) == has_expired
 
 
 def test_retained_volume_is_not_freed_for_a_pvc_that_cannot_be_created(monkeypatch):
@@ -157,7 +179,6 @@ def test_other_denial_does_not_advise_roles_that_the_user_may_have(shop):
 
 @pytest.mark.parametrize("reverts", [False, True])
 def test_nothing_forbids_the_command_that_comes_next(on_call, reverts):
-    on_call.errors["create", STORE] = FORBIDDEN
     web = on_call.create(build("Deployment", "web", spec={"replicas": 1}))
     if reverts:
         on_call.update(web, spec={"replicas": 2})

@@ -91,7 +91,7 @@ def _find_approvals(
     approved = [record for record in plan.records if record.kind is RecordKind.APPROVED]
     writes = [step for step in plan.steps if step.writes]
     usable: dict[str, list[DeletionRecord]] = {}
-    for record in find_usable_approvals(context.records):
+    for record in find_usable_approvals(context):
         usable.setdefault(record.target_uid, []).append(record)
     namespaces = {}
     if usable:

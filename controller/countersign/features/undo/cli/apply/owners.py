@@ -33,8 +33,7 @@ class Owners:
         self._planned = {each.place: each.live for each in steps}
         self._current = dict(self._planned)
         # An owner counts even if an earlier run has restored it.
-        self._places = {each.entry.uid: step.place for step in steps for each in step.deletions}
-        self._places |= {get_uid(each.wanted): each.place for each in steps}
+        self._places = {uid: step.place for step in steps for uid in step.old_uids}
         self._read: dict[tuple[str, str, str], JsonObject] = {}
 
     def note(self, place: ObjectLocation, document: JsonObject) -> None:

@@ -3,7 +3,7 @@
 The functions raise CountersignError.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from countersign.api.names import (
     ANNOTATION_REVOKED,
@@ -66,10 +66,12 @@ def _list_destinations(record: DeletionRecord, namespaces: Mapping[str, str]) ->
     return uids or [record.target_uid]
 
 
-def find_usable_approvals(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
-    """Returns the records whose requesters could delete their targets, if these still exist."""
-    approved = [record for record in records if record.kind is RecordKind.APPROVED]
-    return [record for record in approved if not record.is_revoked]
+def find_usable_approvals(context: Context) -> Iterator[DeletionRecord]:
+    """Yields the records whose requesters could delete their targets, if these still exist."""
+    for record in context.records:
+        has_expired = record.scope is not None and record.scope.usable < context.now
+        if record.kind is RecordKind.APPROVED and not (record.is_revoked or has_expired):
+            yield record
 
 
 def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> None:

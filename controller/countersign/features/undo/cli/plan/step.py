@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.presence import Unreadable, is_server_error
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import JsonObject, get_uid
@@ -108,6 +108,14 @@ class UndoStep(NamedTuple):
     @property
     def writes(self) -> bool:
         return self.action not in _READ_ONLY
+
+    @property
+    def old_uids(self) -> set[str]:
+        """The UIDs by which restored objects may refer to this one as their owner."""
+        deletions = self.deletions
+        if self.unreadable:  # Nothing shows which of its deletions were stored.
+            deletions = [change for change in self.changes if change.entry.operation == DELETE]
+        return {get_uid(self.wanted), *(change.entry.uid for change in deletions)} - {""}
 
     @property
     def is_claim(self) -> bool:

@@ -48,7 +48,7 @@ def verify_steps(
 ) -> list[StepResult]:
     written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
     live = try_reading_live_objects(cluster, written)
-    absent_owners = {get_uid(step.wanted) for step in failed.values()}
+    absent_owners = {uid for step in failed.values() for uid in step.old_uids}
     results = []
     for step in steps:
         if step.action is UndoAction.FINISH and absent_owners & get_owner_uids(step.wanted):
