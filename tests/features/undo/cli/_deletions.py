@@ -1,6 +1,9 @@
 """Fills a HistoryCluster with the entries of `recordDeletions: Always`."""
 
 import re
+import shlex
+from datetime import datetime
+from itertools import pairwise
 
 from countersign.api.names import API_VERSION
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
@@ -67,3 +70,17 @@ def find_arguments(listed):
 def list_rows(cluster):
     list_deletions(cluster)
     return find_arguments(cluster.shown)
+
+
+def run_printed(cluster, arguments):
+    words = shlex.split(arguments)
+    if len(words) == 1:
+        return cluster.undo(words[0], privileged=True)
+    values = dict(pairwise(words))
+    return cluster.undo(
+        namespace=values["-n"],
+        by=values.get("--by", ""),
+        since=datetime.fromisoformat(values["--since"]),
+        all_deletions="--all-deletions" in words,
+        privileged=True,
+    )

@@ -43,6 +43,7 @@ from tests.support.objects import HOUR, KIRO, NOW
 
 STORE = "countersign-history"
 RBAC = "rbac.authorization.k8s.io"
+TIMEOUT = "Error from server (InternalError): etcdserver: request timed out"
 FORBIDDEN = 'Error from server (Forbidden): User "dan" cannot get resource "things"'
 NOT_SERVED = "Error from server (NotFound): the server could not find the requested resource"
 CONFLICT = "Error from server (Conflict): the object has been modified"

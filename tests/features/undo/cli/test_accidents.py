@@ -1,14 +1,13 @@
 """One accident is one row of `undo`'s list, and one command."""
 
 import re
-import shlex
-from datetime import datetime, timedelta
-from itertools import pairwise
+from datetime import timedelta
 
 import pytest
 
 from countersign.features.undo.cli.undo import undo_command
 from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._databases import OPERATOR
 from tests.features.undo.cli._deletions import (
     PRUNE,
     create,
@@ -16,11 +15,11 @@ from tests.features.undo.cli._deletions import (
     list_names,
     list_rows,
     record_always,
+    run_printed,
 )
 from tests.features.undo.cli._history import HistoryCluster, build
 from tests.support.objects import HOUR, NOW
 
-OPERATOR = "system:serviceaccount:operators:postgres"
 MINUTE = timedelta(minutes=1)
 EVERYTHING = {"namespace": "shop", "since": NOW, "all_deletions": True}
 
@@ -28,20 +27,6 @@ EVERYTHING = {"namespace": "shop", "since": NOW, "all_deletions": True}
 @pytest.fixture
 def cluster(monkeypatch):
     return HistoryCluster(monkeypatch)
-
-
-def run_printed(cluster, arguments):
-    words = shlex.split(arguments)
-    if len(words) == 1:
-        return cluster.undo(words[0], privileged=True)
-    values = dict(pairwise(words))
-    return cluster.undo(
-        namespace=values["-n"],
-        by=values.get("--by", ""),
-        since=datetime.fromisoformat(values["--since"]),
-        all_deletions="--all-deletions" in words,
-        privileged=True,
-    )
 
 
 def list_kinds(cluster):

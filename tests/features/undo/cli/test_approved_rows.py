@@ -1,58 +1,29 @@
 """The row of an approved deletion: what shares it, and how long it stays in the list."""
 
-import base64
-import gzip
-import json
 import shlex
 
 import pytest
 
-from countersign.kube.document import get_uid
 from countersign.kube.times import render_time
-from tests.features.undo.cli._deletions import SHOP, create, delete, list_deletions, list_rows
+from tests.features.undo.cli._databases import (
+    CLAIM,
+    OPERATOR,
+    build_claim,
+    delete_claim,
+    delete_database,
+)
+from tests.features.undo.cli._deletions import (
+    SHOP,
+    create,
+    delete,
+    list_deletions,
+    list_rows,
+    run_printed,
+)
 from tests.features.undo.cli._history import FORBIDDEN, build
-from tests.features.undo.cli._retained import HOME, LABEL_RETAINED, UNDONE
-from tests.features.undo.cli.test_accidents import MINUTE, OPERATOR, run_printed
-from tests.features.undo.cli.test_working_application import build_claim, owned_by, retain
+from tests.features.undo.cli._retained import HOME, UNDONE
 from tests.features.undo.history._recorded import COLLECTOR
-from tests.support.objects import HOUR
-
-CLAIM = "data-db-0"
-
-
-def delete_database(shop, *parts, name="db"):
-    """An agent deletes a Ledger with approval, and Kubernetes its StatefulSet and other `parts`."""
-    ledger = create(shop, name, "Ledger")
-    spec = {"replicas": 0, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
-    owned = [
-        shop.create(part | {"metadata": part["metadata"] | owned_by(ledger)})
-        for part in (build("StatefulSet", name, spec=spec), *parts)
-    ]
-    record = shop.approve_deletion(ledger)
-    shop.delete(ledger)
-    for part in owned:
-        shop.record("DELETE", part, {}, COLLECTOR, owners=(get_uid(ledger),))
-        shop.delete(part, by="")
-    return record
-
-
-def delete_claim(shop, name=CLAIM, by=OPERATOR, *, listed_by=""):
-    """Its disk has a record of its own, unless the record `listed_by` lists it."""
-    if by:
-        claim = build_claim(name, f"old-{name}", uid=name)
-        shop.record("DELETE", claim, {}, by, always=True)
-    retain(shop, name)
-    if not listed_by:
-        return
-    own = shop.objects.pop(("configmaps", HOME, f"released-{name}"))
-    [volume] = json.loads(own["data"]["record"])["volumes"]
-    record = shop.objects["configmaps", HOME, listed_by]
-    stored = json.loads(record["data"]["record"]) | {"volumes": [volume | {"uid": name}]}
-    record["data"]["record"] = json.dumps(stored)
-    packed = gzip.compress(json.dumps([build_claim(name, f"old-{name}")]).encode())
-    record["binaryData"] = {"objects.json.gz": base64.b64encode(packed).decode()}
-    disk = shop.objects["persistentvolumes", "", f"old-{name}"]
-    disk["metadata"]["annotations"] = {LABEL_RETAINED: listed_by}
+from tests.support.objects import HOUR, MINUTE
 
 
 def mark_records(shop):
@@ -141,6 +112,16 @@ def test_reaction_to_something_else_keeps_its_row(shop, cause):
         delete(shop, create(shop, "queue", "Ledger"), "alice")
     delete(shop, create(shop, "queue"), OPERATOR)
     assert list_rows(shop) == ["shop/queue", "shop/db"]
+
+
+@pytest.mark.parametrize(("by", "names"), [("erin", ["web", "leaked"]), (OPERATOR, ["leaked"])])
+def test_row_of_a_built_in_kind_restores_no_deletion_with_another_name(shop, by, names):
+    web = create(shop, "web", "Deployment")
+    shop.approve_deletion(web)
+    shop.delete(web)
+    for name in names:
+        delete(shop, create(shop, name), by)
+    assert sorted(list_rows(shop)) == ["shop/leaked", "shop/web"]
 
 
 def test_disk_that_returns_alone_denies_no_copy(shop):

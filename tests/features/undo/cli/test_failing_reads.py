@@ -15,13 +15,12 @@ from countersign.cli.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._deletions import PRUNE, attempt, create, delete
-from tests.features.undo.cli._history import FORBIDDEN, build, build_helm_revision
+from tests.features.undo.cli._history import FORBIDDEN, TIMEOUT, build, build_helm_revision
 from tests.features.undo.cli._operators import HELD, OperatorCluster, annotate
 from tests.features.undo.cli._released import Cluster, replace_pvc_of_a_workload
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import KIRO
 
-TIMEOUT = "Error from server (InternalError): etcdserver: request timed out"
 ACCESS = ["ClusterRole", "ClusterRoleBinding"]
 
 

@@ -8,11 +8,11 @@ from countersign.cli.kubectl import KubectlError
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.kube.document import get_owner_uids, get_uid
 from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._databases import owned_by
+from tests.features.undo.cli._helm import FIRST, install, upgrade
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build
 from tests.features.undo.cli._released import Cluster, replace_pvc_of_a_workload
 from tests.features.undo.cli._retained import HOME, build_manifest
-from tests.features.undo.cli.test_helm import FIRST, install, upgrade
-from tests.features.undo.cli.test_working_application import owned_by
 from tests.support.objects import HOUR, KIRO
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from countersign.features.undo.history.entry import ObjectLocation
+from tests.features.undo.cli._databases import owned_by
 from tests.features.undo.cli._deletions import delete
 from tests.features.undo.cli._history import build
-from tests.features.undo.cli.test_working_application import owned_by
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import HOUR
 

@@ -3,10 +3,9 @@
 import pytest
 
 from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._databases import delete_claim, delete_database
 from tests.features.undo.cli._deletions import attempt, create, delete, list_deletions, list_rows
-from tests.features.undo.cli._history import FORBIDDEN, STORE, build, build_helm_revision
-from tests.features.undo.cli.test_approved_rows import delete_claim, delete_database
-from tests.features.undo.cli.test_failing_reads import TIMEOUT
+from tests.features.undo.cli._history import FORBIDDEN, STORE, TIMEOUT, build, build_helm_revision
 from tests.support.objects import HOUR
 
 

@@ -1,7 +1,5 @@
 """After `undo` the application works, or `undo` says what is missing and what is left to do."""
 
-import base64
-import gzip
 import json
 import re
 from copy import deepcopy
@@ -17,21 +15,13 @@ from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
+from tests.features.undo.cli._databases import build_claim, owned_by, retain
 from tests.features.undo.cli._history import CONFLICT, FORBIDDEN, IMMUTABLE, STORE, build, refer_to
-from tests.features.undo.cli._retained import HOME, LABEL_RETAINED
 from tests.support.objects import HOUR, NOW
 
 DATABASE = build("Ledger", "db", spec={"instances": 1})
 SETTINGS = build("ConfigMap", "settings", data={"a": "1"})
 TERMINATING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
-
-
-def owned_by(*owners):
-    return {"ownerReferences": list(map(refer_to, owners))}
-
-
-def build_claim(name="db-1", volume="", **metadata):
-    return build("PersistentVolumeClaim", name, metadata=metadata, spec={"volumeName": volume})
 
 
 def build_workload(name="web", kind="Deployment", **pod):
@@ -40,27 +30,6 @@ def build_workload(name="web", kind="Deployment", **pod):
 
 def mount(claim):
     return [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
-
-
-def retain(shop, name="db-1", prefix=RELEASED_PREFIX, ago=timedelta(), stored=None, **metadata):
-    """The operator retains the volume `old-NAME` of a PVC that was deleted `ago`."""
-    at = render_time(shop.time - ago)
-    record = {
-        "target": {"resource": CLAIMS, "namespace": "shop", "name": name, "uid": name},
-        "approved": at,
-        "until": render_time(shop.time + HOUR),
-        "volumes": [{"name": f"old-{name}", "claim": f"shop/{name}", "size": "1Gi"}],
-        "omitted": [],
-    }
-    packed = gzip.compress(json.dumps([build_claim(name, f"old-{name}", **metadata)]).encode())
-    marks = {"labels": {LABEL_RETAINED: "true"}, "annotations": {LABEL_RETAINED: prefix + name}}
-    config_map = build("ConfigMap", prefix + name, HOME, metadata=marks)
-    fields = {key: value for key, value in (record | (stored or {})).items() if value is not None}
-    config_map["data"] = {"record": json.dumps(fields)}
-    shop.put(config_map | {"binaryData": {"objects.json.gz": base64.b64encode(packed).decode()}})
-    volume = build("PersistentVolume", f"old-{name}", "", metadata=marks)
-    volume["spec"] = {"claimRef": {"namespace": "shop", "name": name, "uid": name}}
-    shop.put(volume | {"status": {"phase": "Released", "lastPhaseTransitionTime": at}})
 
 
 def read_owners(shop, document):

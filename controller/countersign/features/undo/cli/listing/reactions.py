@@ -19,6 +19,7 @@ from countersign.features.undo.cli.read.presence import Absent
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import JsonObject
 
 
@@ -92,14 +93,13 @@ def _find_causes(
     """
     causes = {}
     last_event = {target: target.at for target in approved}
-    names = {(root.username, root.place.name) for root in roots}
     for root in reversed(roots):
         candidates = [
             target
             for target in last_event
             if target.at <= root.at <= last_event[target] + LONGEST_PRUNE
             and root.username != target.username
-            and (is_by_controller(root) or (root.username, target.place.name) in names)
+            and _may_follow(root, target)
         ]
         if root.uid in holders:
             causes[root] = holders[root.uid]
@@ -111,6 +111,12 @@ def _find_causes(
         elif not is_by_controller(root):  # What follows is a reaction to this deletion instead.
             last_event = {target: at for target, at in last_event.items() if target.at > root.at}
     return causes
+
+
+def _may_follow(entry: HistoryEntry, target: HistoryEntry) -> bool:
+    """Only a custom resource has an operator. The target's name selects its namesakes anyway."""
+    has_operator = is_custom_resource_group(target.place.group)
+    return entry.place.name == target.place.name or (has_operator and is_by_controller(entry))
 
 
 def _is_part_of(entry: HistoryEntry, target: HistoryEntry) -> bool:
