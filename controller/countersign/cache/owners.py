@@ -38,6 +38,7 @@ from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 # with a long chain.
 _MAX_OWNERS: Final = 20
 _MAX_REFERENCE_CHARACTERS: Final = 1024
+_REFERENCE_FIELDS: Final = ("apiVersion", "kind", "name", "uid")
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
 """Valid API versions, which may become part of a path.
 
@@ -91,7 +92,10 @@ class OwnerResolver:
         self._api = api
         self._read = read
         self._served: dict[tuple[str, str], JsonObject | None] = {}  # by API version and kind
-        self._known: dict[str, _ResolvedOwner] = {}
+        # By the whole reference, so that one with a false name does not hide the owner of its UID.
+        self._known: dict[tuple[str, ...], _ResolvedOwner] = {}
+        # A cluster-scoped owner is read once, whatever the namespaces of its dependents.
+        self._targets: dict[Target, _ResolvedOwner] = {}
 
     async def find_owners(self, document: JsonObject) -> OwnerChain:
         """Find the object's owners, their owners, and so on, except ephemeral ones such as Jobs.
@@ -111,9 +115,11 @@ class OwnerResolver:
                     # No owner has the UID "". This one entry stands for all that are not followed.
                     found[""] = _ResolvedOwner(unclear=f"more than {_MAX_OWNERS} owners")
                     break
-                if uid not in self._known:
-                    self._known[uid] = await self._read_owner(reference, get_namespace(dependant))
-                found[uid] = self._known[uid]
+                namespace = get_namespace(dependant)
+                key = (namespace, *(get_string(reference, field) for field in _REFERENCE_FIELDS))
+                if key not in self._known:
+                    self._known[key] = await self._read_owner(reference, namespace)
+                found[uid] = self._known[key]
                 waiting.append(found[uid].document)
         return _build_owner_chain(found.values())
 
@@ -123,6 +129,11 @@ class OwnerResolver:
         except ApiError as error:
             kind = f"{get_string(reference, 'kind')} of {get_string(reference, 'apiVersion')}"
             return _ResolvedOwner(unclear=f"{kind} ({error})", is_worth_retrying=error.is_transient)
+        if target not in self._targets:
+            self._targets[target] = await self._read_target(target)
+        return self._targets[target]
+
+    async def _read_target(self, target: Target) -> _ResolvedOwner:
         try:
             live = await self._read(target)
         except ForbiddenKindError:
@@ -162,7 +173,8 @@ class OwnerResolver:
 
     async def _discover(self, api_version: str) -> None:
         root = "/apis" if "/" in api_version else "/api"
-        for served in get_list(await self._api.get(f"{root}/{api_version}"), "resources"):
+        resources = get_list(await self._api.get(f"{root}/{api_version}"), "resources")
+        for served in reversed(resources):  # Of several with one kind, the first counts.
             if "/" not in get_string(served, "name"):
                 kind = get_string(served, "kind")
                 self._served[api_version, kind] = served
@@ -235,7 +247,7 @@ def trim_to_followed_owners(document: JsonObject) -> JsonObject:
     followed: dict[str, JsonObject] = {}
     # An ephemeral owner is not followed, but shows that the object is no top-level owner.
     for each in [each for each in references if not _is_ephemeral_owner(each)] or references[:1]:
-        fields = {key: get_string(each, key) for key in ("apiVersion", "kind", "name", "uid")}
+        fields = {key: get_string(each, key) for key in _REFERENCE_FIELDS}
         if sum(map(len, fields.values())) > _MAX_REFERENCE_CHARACTERS:
             fields = {"apiVersion": "oversized reference", "kind": "owner", "uid": "oversized"}
         followed.setdefault(fields["uid"], fields)

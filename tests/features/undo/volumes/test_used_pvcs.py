@@ -129,6 +129,19 @@ def test_claim_template_covers_every_ordinal_but_no_other_stateful_set(story):
     assert find_used(story, queue) == ["payments/data-db-1", "payments/data-db-5"]
 
 
+@pytest.mark.parametrize("false", [{"name": "other"}, {"kind": "Nothing"}, {"apiVersion": "v9"}])
+def test_false_reference_to_an_owner_does_not_hide_it_from_its_workloads(story, false):
+    create_bound_pvc(story.world)
+    create_bound_pvc(story.world, "data-db-0")
+    queue = create(story.world, QUEUES, "db")
+    between = create(story.world, "things", "between", queue)
+    create(story.world, "statefulsets", "db", between, CLAIM_TEMPLATE)
+    create(
+        story.world, "deployments", "a", None, TEMPLATE, ownerReferences=[refer_to(between) | false]
+    )
+    assert "payments/data-db-0" in find_used(story, queue)
+
+
 def test_generic_ephemeral_volume_is_left_out(story):
     queue = create(story.world, QUEUES, "db")
     pod = create(story.world, "pods", "db", queue, {"volumes": [{"name": "tmp", "ephemeral": {}}]})
