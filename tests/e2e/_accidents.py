@@ -183,6 +183,8 @@ class Accident:
         if url in (application.database, application.definition):
             # The garbage collector needs up to 30 seconds to learn of a new kind.
             for child in application.children:
+                if "default values" in self.story:  # Only its deletions are recorded then.
+                    self.api.wait_gone(child, timeout=120)
                 self._delete(self.machine, child)
             if "operator deletes the disk" in self.story:
                 self._delete(self.machine, application.disk)

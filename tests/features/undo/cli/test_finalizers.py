@@ -308,17 +308,29 @@ def test_runbook_is_named_if_the_pod_ends_during_the_wait(cluster, ledger):
     assert RUNBOOK in cluster.shown
 
 
-@pytest.mark.parametrize(("minutes_later", "is_doomed"), [(600, True), (-30, True), (-90, False)])
-def test_unrecorded_namespace_counts_unless_the_operator_outlasted_it_by_an_hour(
-    cluster, ledger, minutes_later, is_doomed
+@pytest.mark.parametrize(
+    ("minutes_later", "state", "rule", "is_held"),
+    [
+        (600, "doomed", RULE, True),
+        (-90, "doomed", RULE, True),
+        (-90, "doomed", EVERYTHING, False),
+        (-30, "terminating", RULE, True),
+        (-90, "terminating", RULE, False),
+    ],
+)
+def test_unrecorded_namespace_counts_unless_the_operator_has_left_its_object_alone_for_an_hour(
+    cluster, ledger, minutes_later, state, rule, is_held
 ):
+    change(cluster, "ClusterRole", rules=[rule])
+    if state == "terminating":
+        cluster.update(ledger, by="", metadata={"deletionTimestamp": render_time(cluster.time)})
     cluster.time += timedelta(hours=2)
     cluster.uninstall(keep=CLUSTER_SCOPED)
     cluster.doom_namespace(by="")
     began = render_time(cluster.time + timedelta(minutes=minutes_later))
     cluster.update(build("Namespace", "bank", ""), by="", metadata={"deletionTimestamp": began})
     cluster.time += timedelta(days=1)
-    assert is_held_back(cluster) == is_doomed
+    assert is_held_back(cluster) == is_held
 
 
 def test_doomed_object_without_a_finalizer_holds_nothing_back(cluster):

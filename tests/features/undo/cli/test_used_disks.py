@@ -47,6 +47,14 @@ def test_stateful_set_that_was_scaled_to_zero_or_had_no_pods_loses_nothing(shop,
     assert undo(shop) == 0
 
 
+def test_stateful_set_that_lost_its_pods_with_its_namespace_counts_its_replicas(shop):
+    """Kubernetes deletes a namespace's pods first, so the copy's status has none."""
+    spec = {"replicas": 1, "volumeClaimTemplates": TEMPLATES}
+    stateful_set = shop.create(build("StatefulSet", "db", spec=spec, status={"replicas": 0}))
+    delete(shop, stateful_set, "system:serviceaccount:kube-system:namespace-controller")
+    assert (undo(shop), EMPTY in shop.shown) == (1, True)
+
+
 def test_pvc_that_outlived_its_stateful_set_is_no_loss(shop):
     create_pvc(shop, volumeName="old")
     lose_stateful_set(shop)

@@ -92,14 +92,18 @@ class HeldObjectReader:
         return self._list_kinds([kind for kind in self._custom_kinds if kind.is_terminating], now)
 
     def list_behind_namespaces(self, after: datetime, now: datetime) -> list[HeldObject]:
-        """Returns the held objects of all namespaces whose deletion began after that time."""
-        listed = filter(is_terminating, list_all_pages(self._cluster, "/api/v1/namespaces"))
+        """Returns the held objects of all terminating namespaces.
+
+        Of a deletion that began earlier than `after`, only the doomed ones count: no operator has
+        yet had the chance to finish them.
+        """
         try:
-            return self._list_behind(found for found in listed if _get_deletion_time(found) > after)
+            held = self._list_behind(list_all_pages(self._cluster, "/api/v1/namespaces"))
         except KubectlError as error:
             if error.is_forbidden:
                 return []  # `list_behind_deletions` still finds those that the history knows.
             return [HeldObject(_ANYTHING, now, unreadable=Unreadable(error))]
+        return [found for found in held if found.is_doomed or found.since > after]
 
     def list_behind_deletions(self, deletions: Iterable[HistoryEntry]) -> list[HeldObject]:
         """Returns the held objects for which these recorded deletions still wait.

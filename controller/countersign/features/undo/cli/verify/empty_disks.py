@@ -35,7 +35,8 @@ from countersign.kube.times import parse_optional_time
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
-_MAX_REPLICAS: Final = 1000  # Whoever may write a StatefulSet's status can put any number there.
+_MAX_REPLICAS: Final = 1000  # Whoever may write a StatefulSet can put any number there.
+_NAMESPACE_CONTROLLER: Final = "system:serviceaccount:kube-system:namespace-controller"
 _BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
 
 
@@ -84,8 +85,10 @@ def _list_used_claims(step: UndoStep) -> Iterator[_UsedClaim]:
     deletion = step.deletions[0]
     deleted = get_mapping(deletion.body, "object")
     try:
-        pods = min(get_mapping(deleted, "status").get("replicas", 0), _MAX_REPLICAS)
-        ordinals = list_ordinals(deleted)[:pods]
+        ordinals = list_ordinals(deleted)[:_MAX_REPLICAS]
+        # Kubernetes deletes a namespace's pods first, so the status then counts none.
+        if not (deletion.entry.terminating or deletion.entry.username == _NAMESPACE_CONTROLLER):
+            ordinals = ordinals[: get_mapping(deleted, "status").get("replicas", 0)]
     except TypeError:  # The API server stores no such StatefulSet, so it will not restore it.
         return
     for template in get_list(deleted, "spec", "volumeClaimTemplates"):
