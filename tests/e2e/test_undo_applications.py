@@ -49,7 +49,7 @@ from tests.support.person import ShellUser
 
 FIXED_SEEDS = (191, 374, 176, 708, 6670, 299, 1324, 2548, 19121)
 """Chosen so that no feature hides the effect of another."""
-OPERATOR_SEEDS = (14, 623, 203, 439, 346, 25, 56)
+OPERATOR_SEEDS = (14, 623, 203, 439, 346, 25, 33)
 MAX_ROUNDS = 3
 
 
