@@ -31,9 +31,15 @@ RUNNING = [
     str(kind) if kind.group else f"{kind.resource}." for kind in protected_kinds.RUNNING_KINDS
 ]
 SHARED = [f"{kind.resource}.{kind.group}" for kind in protected_kinds.SHARED_INFRASTRUCTURE_KINDS]
+USERS_OF_PVCS = {
+    (verb, kind): "which PVCs a custom resource's workloads use"
+    for kind in ("jobs.batch", "replicasets.apps", "replicationcontrollers.")
+    for verb in ("get", "list")
+}
 
 SELDOM = {
     "webhook": {
+        **USERS_OF_PVCS,
         **{
             ("get", f"{kind}.{OURS}"): "a live look at what memory does not have in this version"
             for kind in OUR_SETTINGS
@@ -71,6 +77,7 @@ SELDOM = {
         },
     },
     "operator": {
+        **USERS_OF_PVCS,
         **{
             (verb, "leases.coordination.k8s.io"): "the audit log leaves Leases out"
             for verb in ("get", "create", "update")

@@ -47,7 +47,7 @@ from tests.e2e._versions import Plugin
 from tests.support.on_call import create_namespace_undoer
 from tests.support.person import ShellUser
 
-FIXED_SEEDS = (191, 374, 176, 708, 6670, 299, 1324, 2548, 19121)
+FIXED_SEEDS = (191, 374, 176, 708, 6670, 299, 1324, 2548, 19121, 1850)
 """Chosen so that no feature hides the effect of another."""
 OPERATOR_SEEDS = (14, 623, 203, 439, 346, 25, 33)
 MAX_ROUNDS = 3
