@@ -159,7 +159,7 @@ def test_requests_do_not_grow_with_the_objects(shop):
     assert (shop.undo(), {name for _, name in shop.calls}, len(shop.reviews)) == (1, {"c7"}, 4)
 
 
-def test_service_account_is_still_told_whom_to_ask(on_call):
+def test_denial_of_a_service_account_names_whom_to_ask(on_call):
     on_call.username = KIRO
     web = on_call.create(build("Service", "web"))
     on_call.refused[on_call.approve_deletion(web)] = KubectlError(FORBIDDEN, FORBIDDEN)
