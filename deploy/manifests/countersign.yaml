@@ -532,6 +532,30 @@ rules:
   - countersign-stand-in-agents-3
   - countersign-stand-in-agents-4
   - countersign-stand-in-agents-5
+  - countersign-stand-in-agents-access-0-0
+  - countersign-stand-in-agents-access-0-1
+  - countersign-stand-in-agents-access-0-2
+  - countersign-stand-in-agents-access-0-3
+  - countersign-stand-in-agents-access-0-4
+  - countersign-stand-in-agents-access-0-5
+  - countersign-stand-in-agents-access-1-0
+  - countersign-stand-in-agents-access-1-1
+  - countersign-stand-in-agents-access-1-2
+  - countersign-stand-in-agents-access-1-3
+  - countersign-stand-in-agents-access-1-4
+  - countersign-stand-in-agents-access-1-5
+  - countersign-stand-in-agents-access-2-0
+  - countersign-stand-in-agents-access-2-1
+  - countersign-stand-in-agents-access-2-2
+  - countersign-stand-in-agents-access-2-3
+  - countersign-stand-in-agents-access-2-4
+  - countersign-stand-in-agents-access-2-5
+  - countersign-stand-in-agents-access-3-0
+  - countersign-stand-in-agents-access-3-1
+  - countersign-stand-in-agents-access-3-2
+  - countersign-stand-in-agents-access-3-3
+  - countersign-stand-in-agents-access-3-4
+  - countersign-stand-in-agents-access-3-5
   - countersign-stand-in-agents-claims
   - countersign-stand-in-agents-credentials
   - countersign-stand-in-agents-data

@@ -1587,6 +1587,13 @@ spec:
                 x-kubernetes-validations:
                 - rule: self.matches("^([0-9]{1,5}[dhms]){1,4}$")
                   message: write a duration such as 30m, 24h or 7d
+              agentWrites:
+                description: 'OnApproval: an agent can write or exec in one of these namespaces only after reviewers have approved its access,
+                  which lasts for approvals.useWithin, at most an hour. Protected deletions require only their own approval. This needs a selector,
+                  and has no effect in Audit mode. Default: agents'' ordinary writes need no approval.'
+                enum:
+                - OnApproval
+                type: string
               retainVolumes:
                 description: 'OnApproval (the default): the volumes of approved deletions and of own work are retained. Always: every bound volume
                   is set to Retain in advance, so that its disk stays for keepDeleted whoever deletes its PVC. This also applies in Audit mode.'

@@ -130,6 +130,11 @@ rules:
   - countersign-stand-in-agents-3
   - countersign-stand-in-agents-4
   - countersign-stand-in-agents-5
+  {{- range $selector := until 4 }}
+  {{- range $shard := until 6 }}
+  - countersign-stand-in-agents-access-{{ $selector }}-{{ $shard }}
+  {{- end }}
+  {{- end }}
   - countersign-stand-in-agents-claims
   - countersign-stand-in-agents-credentials
   - countersign-stand-in-agents-data

@@ -150,6 +150,11 @@ CLOUD_LOGIN_RESOURCE: Final = "serviceaccounts/login"
 POD_SECURITY_RESOURCE: Final = "namespaces/relabel"
 """The target's resource in a change request for a namespace's Pod Security labels."""
 
+WRITE_ACCESS_RESOURCE: Final = "namespaces/write"
+"""The target's resource in a change request for write access to a namespace."""
+
+WRITE_ACCESS_PATH: Final = "/access"
+"""The webhook's URL path for agents' writes in an environment with `agentWrites`."""
 AGENT_RULES_PATH: Final = "/rules"
 """The webhook's URL path for requests that match an agent rule (agent_rules/table.py)."""
 OUTAGE_HINT_PATH: Final = "/nothing-was-changed/countersign-does-not-answer/tell-a-human"

@@ -11,6 +11,7 @@ from typing import Final
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.dependents import Dependents
+from countersign.api.names import WRITE_ACCESS_RESOURCE
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.usernames import casefold_username
 
@@ -53,6 +54,12 @@ class RecordDeletions(StrEnum):
 
     ON_APPROVAL = "OnApproval"
     ALWAYS = "Always"
+
+
+class AgentWrites(StrEnum):
+    """When agents may write in the namespaces of an environment, if not at any time."""
+
+    ON_APPROVAL = "OnApproval"
 
 
 class Profile(StrEnum):
@@ -283,6 +290,7 @@ class ProtectedEnvironment:
     excluded_storage_classes: tuple[str, ...] = ()
     """The StorageClasses whose volumes are not retained in advance."""
     record_deletions: RecordDeletions = RecordDeletions.ON_APPROVAL
+    agent_writes: AgentWrites | None = None
     in_force: bool = field(default=False, compare=False)
     """Whether the operator has reported that the API server applies the current spec."""
 
@@ -295,6 +303,11 @@ class ProtectedEnvironment:
     def records_every_deletion(self) -> bool:
         """Whether the history also records deletions that need no approval, even in Audit mode."""
         return self.record_deletions is RecordDeletions.ALWAYS and bool(self.keep_deleted)
+
+    @property
+    def requires_write_access(self) -> bool:
+        """Whether `agent_writes` has an effect."""
+        return bool(self.agent_writes) and self.mode is Mode.ENFORCE and not self.selector.is_empty
 
     @property
     def protected_cloud_accounts(self) -> tuple[CloudAccount, ...]:
@@ -327,6 +340,11 @@ class Target:
         Most are uses of a ServiceAccount, like `pods/exec`. Some are not, like `secrets/erase`.
         """
         return "/" in self.resource
+
+    @property
+    def is_write_access(self) -> bool:
+        """Whether it stands for all writes in its namespace (decision/write_access.py)."""
+        return self.resource == WRITE_ACCESS_RESOURCE
 
     @property
     def kind(self) -> GroupResource:

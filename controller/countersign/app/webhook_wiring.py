@@ -11,6 +11,7 @@ from functools import partial
 from fastapi import FastAPI
 
 from countersign.app.features import list_feature_hook_functions
+from countersign.cache.shared_reads import SharedLiveReads
 from countersign.cache.views import CachedState, LiveReader, Watches
 from countersign.config.settings import Settings
 from countersign.decision.limits import PendingRequestLimits
@@ -20,10 +21,13 @@ from countersign.rbac.access_review import AccessReviewClient
 from countersign.rbac.cache import RbacCache
 from countersign.rbac.people import read_people
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
+from countersign.webhook.admission import LIVE_READ_TIMEOUT
 from countersign.webhook.agent_rules import AgentRuleEvaluator
 from countersign.webhook.app import create_app
+from countersign.webhook.approvals import RecentApprovals
 from countersign.webhook.attempt_log import AttemptLog
 from countersign.webhook.change_requests import ChangeRequestOpener, ChangeRequestStore
+from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.evaluate import ChangeEvaluator, DecisionSettings
 from countersign.webhook.extension import WebhookContext, WebhookExtension
@@ -36,6 +40,7 @@ from countersign.webhook.routes import (
     build_heartbeat_router,
     build_label_router,
 )
+from countersign.webhook.write_access import WriteAccessCheck
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,19 +105,28 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         namespace=settings.namespace,
         profile=settings.profile,
     )
+    recent_approvals = RecentApprovals(clock)
+    decider = ChangeDecider(evaluator, opener, recent_approvals)
+    shared_reads = SharedLiveReads(adapters.live, timeout=LIVE_READ_TIMEOUT)
+    write_access = WriteAccessCheck(decider, shared_reads)
     attempts = AttemptLog(state, clock, log, history=settings.history)
     context = WebhookContext(
         settings,
         api,
         dependencies,
-        evaluator,
+        decider,
+        write_access,
         adapters.metrics,
         attempts.log_attempted_agent_write,
     )
     extensions = tuple(extend(context) for extend in list_feature_hook_functions("webhook"))
     recorder = next((each.recorder for each in extensions if each.recorder), None)
     review = AdmissionPipeline(
-        replace(dependencies, history=recorder), evaluator, opener, agent_rules
+        replace(dependencies, history=recorder),
+        decider,
+        agent_rules,
+        write_access,
+        recent_approvals,
     )
     labeller = Labeller(
         api,

@@ -66,8 +66,9 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
     if not isinstance(change, Deletion):
         return DenialAdvice(can_confirm=can_confirm)
     deletes = request.operation is Operation.DELETE
+    can_update = not any(each.requires_write_access for each in facts.applicable.environments)
     hint = ""
-    if is_scale_to_zero(request):
+    if is_scale_to_zero(request) and can_update:
         hint = _SCALE_TO_ZERO_HINT
     elif deletes and _LAST_APPLIED_ANNOTATION in change.annotations:
         hint = _APPLIED_FILE_HINT
@@ -81,7 +82,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
         sentences=(_explain_why_not_own_work(change, facts), hint),
         helm=build_helm_warnings(change) if deletes else (),
         can_confirm=can_confirm,
-        in_place=deletes and is_first_workload,
+        in_place=deletes and is_first_workload and can_update,
     )
 
 

@@ -143,7 +143,8 @@ class PodExec:
 class AccessRequest:
     """An action that an agent rule allows with approval, such as using a ServiceAccount.
 
-    The target's resource ends with the action, such as `/exec` (agent_rules/acts.py).
+    The target's resource ends with the action, such as `/exec` (agent_rules/acts.py). Write access
+    to a namespace has this form too, although it is no agent rule (decision/write_access.py).
     """
 
     target: Target

@@ -42,6 +42,10 @@ from countersign.decision.lookalike import describe_confusable_name, describe_in
 from countersign.decision.passkeys import WebUiConfig, validate_new_passkey
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.write_access_selectors import (
+    explain_unenforceable_selector,
+    list_label_selectors,
+)
 from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 
 _OWN_SERVICE_ACCOUNTS: Final = ("countersign-webhook", "countersign-operator", "countersign-page")
@@ -160,6 +164,11 @@ def validate_environment(
     if creates_default and new_environment.registration is not Registration.CLOSED:
         errors.extend(_reject_reopening_unapproved_reviewer_signup(snapshot))
     errors.extend(_validate_resources(new_environment))
+    name = new_environment.meta.name
+    others = (each for each in snapshot.environments.values() if each.meta.name != name)
+    taken = list_label_selectors(others)
+    if error := explain_unenforceable_selector(new_environment, taken, snapshot):
+        errors.append(error)
     return ValidationFindings(tuple(errors), quorum_findings.warnings)
 
 

@@ -187,6 +187,16 @@ def find_environments_for_access(namespace: str, snapshot: Snapshot) -> Environm
     return found + tuple(each for each in with_account if each not in found)
 
 
+def find_environments_for_write_access(
+    namespace: str, who: Actor, snapshot: Snapshot
+) -> Environments:
+    """The environments whose `agentWrites` applies. Raises UnknownNamespaceError."""
+    if not isinstance(who, Agent) or namespace == "kube-system":
+        return ()
+    covering = _find_namespace_environments(namespace, snapshot)
+    return tuple(each for each in covering if each.requires_write_access)
+
+
 def _does_any_enforce(environments: Environments) -> bool:
     return any(each.mode is Mode.ENFORCE for each in environments)
 

@@ -33,6 +33,7 @@ from countersign.decision.coverage import (
     find_environments_exited_by_label_change,
     find_environments_for_access,
     find_environments_for_deletion,
+    find_environments_for_write_access,
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
@@ -64,6 +65,10 @@ _DEFAULT_MISSING: Final = (
 _UNREGISTERED_AGENT: Final = (
     "This requires approval, and only a registered agent can request that. "
     "Tell the person you work for that an administrator must register your ServiceAccount as an agent."
+)
+
+_SUSPENDED: Final = (
+    "A suspended agent has no write access. Stop your task, and tell the person you work for."
 )
 
 _GENERATED_NAME: Final = "This requires approval, and reviewers cannot approve a generated name. Set metadata.name instead of generateName, and retry."
@@ -141,6 +146,8 @@ class _Round:
     @property
     def reason(self) -> Reason:
         """Why this round allows its act, once it is approved."""
+        if self.request.target.is_write_access:
+            return Reason.HAS_ACCESS
         if self.state.tally.confirmation:
             return Reason.CONFIRMED
         return Reason.APPROVED
@@ -152,7 +159,7 @@ def decide_admission(facts: DecisionFacts) -> Verdict:
     1. Deny a write to our custom resources if an agent makes it, or if nobody could approve it.
     2. Allow if no environment requires approval from this requester.
     3. Deny everything that an environment enforces to an unregistered agent, and in a lockdown to
-       every agent. During break-glass, allow humans everything.
+       every agent. Deny write access to a suspended one. During break-glass, allow humans everything.
     4. Allow the requester's own work.
     5. Allow if there is an approval or confirmation for this act, for deleting the workload that
        it scales to zero, or for deleting its namespace.
@@ -214,6 +221,10 @@ def _deny_agent_despite_approval(facts: DecisionFacts, environments: Environment
         return Forbidden(environments, sentence=_UNREGISTERED_AGENT)
     if lockdown := get_active_lockdown(facts.snapshot):
         return LockedDown(environments, lockdown=lockdown)
+    # A policy denies the writes of a suspended agent, but only once the operator has written it.
+    identities = (facts.snapshot.identities[name] for name in facts.who.identities)
+    if facts.change.target.is_write_access and any(each.suspension for each in identities):
+        return Forbidden(environments, sentence=_SUSPENDED)
     return None
 
 
@@ -308,6 +319,8 @@ def find_environments_requiring_approval(
             covering = find_environments_for_deletion(change, snapshot, who, profile, losses)
         case NamespaceRelabel():
             covering = find_environments_exited_by_label_change(change, snapshot)
+        case AccessRequest(target=target) if target.is_write_access:
+            covering = find_environments_for_write_access(target.namespace, who, snapshot)
         case AccessRequest():
             covering = find_environments_for_access(change.target.namespace, snapshot)
         case ConfigResourceWrite():

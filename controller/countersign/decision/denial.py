@@ -89,6 +89,8 @@ class DenialContext:
 
     @property
     def not_done_message(self) -> str:
+        if self.target.is_write_access:
+            return f"Not done: you need write access to {self.target_description}"
         not_done = _NOT_DONE_BY_OPERATION.get(self.operation, "Not changed")
         return f"{not_done}: {self.target_description}"
 
@@ -216,6 +218,8 @@ class _PendingDenial:
             needs += f" The new labels take the namespace out of the ProtectedEnvironment {left}. If you keep its labels, the rest of your change needs no approval."
         if request.target.resource == POD_SECURITY_RESOURCE:
             needs += " If you keep the namespace's Pod Security labels, the rest of your change needs no approval."
+        if request.target.is_write_access:
+            needs += " That covers your changes there for up to an hour, so let the reason name them all. Reads and dry runs work now."
         if request.is_triggered_deletion:
             needs += f" A label or annotation in this update counts as a deletion: {''.join(request.change.lines[:1])} Without it, the rest needs no approval."
         if self.previous_outcome:
@@ -493,6 +497,8 @@ def deny_on_internal_error(message: str) -> AdmissionAnswer:
 def _format_kind_and_name(target: Target) -> str:
     if target.resource == POD_SECURITY_RESOURCE:
         return f'the Pod Security labels of namespace "{target.name}"'
+    if target.is_write_access:
+        return f'namespace "{target.name}"'
     kind = target.resource
     if row := KINDS.get(target.kind):
         kind = _KIND_NAMES.get(row.display_name, row.display_name)

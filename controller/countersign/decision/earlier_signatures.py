@@ -5,6 +5,7 @@ from countersign.decision.classify import Deletion
 from countersign.decision.decide import DecisionFacts
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.quorum import RequestPhase, evaluate_change_request
+from countersign.kube.times import format_time
 
 
 def explain_how_previous_request_ended(request: ChangeRequest, facts: DecisionFacts) -> str:
@@ -21,6 +22,8 @@ def explain_how_previous_request_ended(request: ChangeRequest, facts: DecisionFa
             state = evaluate_change_request(
                 earlier, facts.snapshot, facts.now, losses=request.losses
             )
+            if earlier.target.is_write_access and earlier.withdrawn_by and earlier.expired_at:
+                return f"{state.why} at {format_time(earlier.expired_at)}"
             return state.why
     return ""
 

@@ -55,7 +55,8 @@ def find_namespaces_blocked_after_denial(
     """The agent's follow-up blocks by namespace, for all namespaces or just `only_namespace`.
 
     If several change requests block a namespace, the one that expires first is returned. An
-    approved deletion of a namespace covers everything in it, so it lifts the block.
+    approved deletion of a namespace covers everything in it, so it lifts the block. A request for
+    write access neither causes a block, nor lifts one.
     """
     blocks: dict[str, FollowUpBlock] = {}
     approved_for_deletion: set[str] = set()
@@ -64,7 +65,7 @@ def find_namespaces_blocked_after_denial(
     for request in snapshot.queues.list_unexpired(queue, now - _BLOCK_DURATION):
         targets_namespace = request.target.kind == NAMESPACES
         namespace = request.target.name if targets_namespace else request.target.namespace
-        if not _is_requested_by(request, agent):
+        if request.target.is_write_access or not _is_requested_by(request, agent):
             continue
         if only_namespace and namespace != only_namespace:
             continue

@@ -7,6 +7,8 @@ The operator shows a pending request that no longer needs approval as expired. T
 If it needs approval again before its expiry time, the operator shows it as pending again.
 """
 
+from collections.abc import Iterable
+
 from countersign.api.protected_kinds import (
     ENVIRONMENTS,
     IDENTITIES,
@@ -20,6 +22,7 @@ from countersign.decision.coverage import (
     Environments,
     find_environments_for_access,
     find_environments_for_deletion,
+    find_environments_for_write_access,
     select_applicable_environments,
 )
 from countersign.decision.emergency import get_active_lockdown
@@ -42,7 +45,9 @@ def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: S
     }
     if request.operation == Operation.CREATE and target.name in config.get(target.kind, ()):
         return f"{target.name} exists now"
-    if target.namespace and target.namespace not in snapshot.namespaces:
+    namespace = snapshot.namespaces.get(target.namespace)
+    is_recreated = target.is_write_access and namespace and namespace.meta.uid != target.uid
+    if is_recreated or (target.namespace and namespace is None):
         return f"the namespace {target.namespace} was deleted"
     if target.kind == REVIEWERS or (target.kind == ENVIRONMENTS and get_active_lockdown(snapshot)):
         # Registering a reviewer and lifting a lockdown can require approval whatever `protectFrom`
@@ -50,8 +55,11 @@ def explain_why_approval_is_no_longer_needed(request: ChangeRequest, snapshot: S
         return ""
     who = identify_requester(request, snapshot)
     user = UserInfo(who.username)
+    candidates: Iterable[ProtectedEnvironment] = snapshot.environments.values()
+    if target.is_write_access:
+        candidates = find_environments_for_write_access(target.namespace, who, snapshot)
     # Stop at the first matching environment, because thousands of requests may be pending.
-    for each in snapshot.environments.values():
+    for each in candidates:
         if (
             each.mode is Mode.ENFORCE
             and _may_contain_target(each, request, snapshot)
@@ -112,6 +120,8 @@ def _find_affected_environments(
     name = get_affected_namespace(target)
     if name and name not in snapshot.namespaces:
         return ()
+    if target.is_write_access:
+        return find_environments_for_write_access(target.namespace, who, snapshot)
     if target.is_access:
         return find_environments_for_access(target.namespace, snapshot)
     # Of a target's own labels, the snapshot has only those of namespaces.

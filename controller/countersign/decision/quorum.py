@@ -180,6 +180,8 @@ def evaluate_change_request(
         return end("the change was made")
     if losses is not None and losses.exceed(request.losses):
         return end("the deletion would now destroy more than was approved")
+    if request.target.is_write_access and tally.usable_until and now >= tally.usable_until:
+        return end(f"its access ended at {format_time(tally.usable_until)}")
     if now >= request.expires_at:
         return end(f"it expired at {format_time(request.expires_at)}")
     if tally.usable_until is None:
@@ -425,8 +427,8 @@ def _compute_use_within(
 ) -> timedelta:
     """How long an approval can be used: the shortest `useWithin` of its environments.
 
-    For the tokens of a cloud account, the account's `useWithin` applies instead. Other access to a
-    ServiceAccount lasts an hour at most.
+    For the tokens of a cloud account, the account's `useWithin` applies instead. Other access, to
+    a ServiceAccount or a namespace, lasts an hour at most.
     """
     target = request.target
     if target.resource == CLOUD_LOGIN_RESOURCE:

@@ -51,6 +51,8 @@ class Request:
     That entry fails open, so the API server would also allow the request if we did not answer
     (policies/revocations.py).
     """
+    is_access_check: bool = False
+    """Whether it came through a webhook entry for `agentWrites` (webhook/write_access.py)."""
 
     @property
     def kind(self) -> GroupResource:

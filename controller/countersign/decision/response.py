@@ -19,6 +19,9 @@ class Reason(StrEnum):
     CONFIRMED = "Confirmed"
     # Allowed: this requester's deletion of the object's whole namespace is approved or confirmed
     COVERED = "CoveredByNamespace"
+    # Allowed: the agent has write access to the namespace. Nobody has reviewed this write, and
+    # another check may deny it.
+    HAS_ACCESS = "HasAccess"
     ACCEPTED = "Accepted"  # Allowed: a valid Approval
     GLASS_BROKEN = "GlassBroken"  # Allowed: a person has sent the request during break-glass
     UNCHECKED = "Unchecked"  # Allowed: a revocation on which Countersign could not decide

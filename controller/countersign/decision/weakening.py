@@ -107,6 +107,7 @@ def list_changes_weakening_environment(
             "people confirm their own changes, without a reviewer",
             new.people_confirm and not old.people_confirm,
         ),
+        ("agents write without approval", bool(old.agent_writes) and not new.agent_writes),
         ("fewer kinds are protected", _has_new_items(new.resources, old.resources)),
         (
             f"the cloud account {format_truncated_list(weakened_accounts, _MAX_NAMES_LISTED)} is removed, or has different settings",

@@ -21,6 +21,7 @@ from countersign.api.names import (
     GROUP,
     MANUAL,
     MAX_REQUEST_REASON,
+    WRITE_ACCESS_RESOURCE,
 )
 from countersign.api.sentences import OPERATOR_OWNS_STATUS
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
@@ -223,12 +224,17 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
         f'{USERNAME} in variables.oldNotes[?{quote_string(ANNOTATION_SPONSORS)}].orValue("").split("\\n")',
         "!variables.agent",
     )
+    outcome = 'oldObject.?status.outcome.orValue("Pending")'
+    is_open_access = join_with_and(
+        f'{outcome} == "Approved"',
+        f'oldObject.?spec.target.resource.orValue("") == {quote_string(WRITE_ACCESS_RESOURCE)}',
+    )
     withdraws = join_with_and(
         f"variables.newNotes[?{withdrawn}] == optional.of({USERNAME})",
         join_with_or(
             join_with_and(
                 f"!({withdrawn} in variables.oldNotes)",
-                'oldObject.?status.outcome.orValue("Pending") == "Pending"',
+                join_with_or(f'{outcome} == "Pending"', is_open_access),
                 join_with_or(asked, is_sponsor),
             ),
             # A sponsor may mark a change request that the agent withdrew as withdrawn by the

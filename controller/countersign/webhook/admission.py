@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from countersign.api.types import Target
+from countersign.cache.shared_reads import SharedLiveReads
 from countersign.cache.views import LiveReadQuery, LiveReadResult
 from countersign.decision.request import Request
 from countersign.kube.document import JsonObject
@@ -28,6 +29,7 @@ class Admission:
     deadline: float
     """In seconds, on the monotonic clock."""
     dependencies: WebhookDependencies
+    shared_reads: SharedLiveReads | None = None
 
     @property
     def seconds_left(self) -> float:
@@ -42,7 +44,8 @@ class Admission:
 
     async def read_live(self, query: LiveReadQuery) -> LiveReadResult:
         timeout = self.compute_timeout(LIVE_READ_TIMEOUT)
-        return await self.dependencies.live.read_live(query, timeout=timeout)
+        reader = self.shared_reads or self.dependencies.live
+        return await reader.read_live(query, timeout=timeout)
 
     async def read_target(
         self, target: Target, max_seconds: float = LIVE_READ_TIMEOUT

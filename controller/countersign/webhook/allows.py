@@ -8,7 +8,7 @@ approved and the history is turned on, the history must also be ready, and recor
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.types import Losses, Mode
+from countersign.api.types import Losses
 from countersign.decision import denial
 from countersign.decision.decide import DecisionFacts, get_losses
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -55,8 +55,7 @@ async def answer_allow(
         raise CannotDecideError("the decision was not confirmed by a live read.")
     if evaluation.findings.errors:
         return deny_invalid_custom_resource(admission.request, evaluation)
-    is_enforced = any(each.mode is Mode.ENFORCE for each in facts.applicable.environments)
-    if is_enforced and verdict.reason is not Reason.GLASS_BROKEN:
+    if evaluation.is_enforced and verdict.reason is not Reason.GLASS_BROKEN:
         denied = await deny_if_scale_to_zero_deletes_pvcs(admission, facts)
         if denied:
             return denied

@@ -203,11 +203,15 @@ def deny_if_approval_is_impossible(
 ) -> AdmissionAnswer | None:
     """Deny a change that needs approval if decoding has altered one of its objects.
 
-    Different objects give the same altered reading, so no signature could name this one.
+    Different objects give the same altered reading, so no signature could name this one. An
+    approval of write access names no object.
     """
     verdict = evaluation.verdict
     needs_approval = isinstance(verdict, NeedsChangeRequest) or verdict.change_request is not None
-    if not (needs_approval and request.alterations):
+    if (
+        not (needs_approval and request.alterations)
+        or evaluation.facts.change.target.is_write_access
+    ):
         return None
     context = build_denial_context(request, evaluation.facts)
     answer = denial.deny_unreadable_object(context, request.alterations[0])

@@ -12,6 +12,7 @@ from countersign.api.types import (
     AgentIdentity,
     Approval,
     Losses,
+    Mode,
     Profile,
     ProtectedEnvironment,
     Reviewer,
@@ -57,6 +58,7 @@ from countersign.decision.verdict import (
     DenyVerdict,
     Verdict,
 )
+from countersign.decision.write_access import build_write_access
 from countersign.kube.document import JsonObject, get_mapping, get_string
 
 
@@ -134,6 +136,15 @@ class Evaluation:
     """The live read that has confirmed the verdict. None until `decide_live` has run."""
 
     @property
+    def is_allowed(self) -> bool:
+        return isinstance(self.verdict, AllowVerdict)
+
+    @property
+    def is_enforced(self) -> bool:
+        """Whether an environment in Enforce mode applies."""
+        return any(each.mode is Mode.ENFORCE for each in self.facts.applicable.environments)
+
+    @property
     def is_own_work(self) -> bool:
         """AUDIT counts too: any environment in Enforce mode has allowed the change as own work."""
         verdict = self.verdict
@@ -204,7 +215,10 @@ class ChangeEvaluator:
         counted = losses.get(change.target)
 
         # 1. Choose a workload's digests, so that a new replica count does not make a new act.
-        if isinstance(change, Deletion):
+        # Access names the namespace's UID, which a live read may have corrected.
+        if change.target.is_write_access:
+            change = build_write_access(request, snapshot)
+        elif isinstance(change, Deletion):
             change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
                 # What a deletion would take along has no bearing on which environments apply.

@@ -8,9 +8,10 @@ from fastapi import APIRouter
 from countersign.config.settings import Settings
 from countersign.decision.request import Request
 from countersign.kube.api import Api
+from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies
-from countersign.webhook.evaluate import ChangeEvaluator
 from countersign.webhook.metrics import PrometheusMetrics
+from countersign.webhook.write_access import WriteAccessCheck
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +21,8 @@ class WebhookContext:
     settings: Settings
     api: Api
     dependencies: WebhookDependencies
-    evaluator: ChangeEvaluator
+    decider: ChangeDecider
+    write_access: WriteAccessCheck
     metrics: PrometheusMetrics
     log_attempt: Callable[[Request], None]
     """Writes an agent's request, on which the core does not decide, to the decision log."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, REVIEWERS
+from countersign.api.protected_kinds import ENVIRONMENTS, NAMESPACES, REVIEWERS
 from countersign.api.types import Target
 from countersign.cache.views import LiveReadQuery
 from countersign.decision.classify import (
@@ -124,6 +124,8 @@ def _get_namespace_to_read(change: ProtectedChange) -> str:
             return change.target.name
         case AccessRequest():
             return change.target.namespace
+        case ConfigResourceWrite() if change.kind == ENVIRONMENTS:
+            return "kube-system"  # The cache lacks its labels that only a new selector uses.
         case ConfigResourceWrite():
             return ""
 

@@ -1,8 +1,9 @@
 """Takes one admission review from the request to the answer, in six steps:
 
-1. Classify the request. Three kinds of request are answered here: a new Approval (approvals.py),
-   one that an agent rule denies, and one that is not protected.
-2. Decide from the cache.
+1. Classify the request. Four kinds of request are answered here: one that lacks write access
+   (write_access.py), a new Approval (approvals.py), one that an agent rule denies, and one that is
+   not protected.
+2. Decide from the cache (decider.py).
 3. Before an allow, decide again from a live read (invariant 6).
 4. Build the answer. If the change lacks approval, open its change request (denials.py). If the
    data of a deletion must be retained, allow it only once that is done (allows.py).
@@ -19,13 +20,10 @@ decide on it (invariant 8).
 """
 
 import logging
-from collections.abc import Mapping
-from dataclasses import replace
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, must_count_losses
-from countersign.api.types import ChangeRequest, Losses, Target
-from countersign.cache.views import LiveReadQuery
+from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.types import Target
 from countersign.decision import denial
 from countersign.decision.classify import (
     ApprovalCreation,
@@ -33,7 +31,6 @@ from countersign.decision.classify import (
     Deletion,
     NamespaceRelabel,
     PodExec,
-    ProtectedChange,
     ScaleToZero,
     StatefulSetShrink,
     UnprotectedRequest,
@@ -43,73 +40,54 @@ from countersign.decision.classify import (
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import (
     AllowVerdict,
-    AwaitingApproval,
-    Denial,
     DenyVerdict,
-    Forbidden,
-    NeedsChangeRequest,
 )
-from countersign.kube.errors import CannotDecideError, CountersignError, UnknownNamespaceError
+from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.webhook.admission import LIVE_READ_TIMEOUT, Admission
 from countersign.webhook.agent_rules import (
     AgentRuleEvaluator,
-    add_rule_name_to_logs,
     deny_by_unconditional_rule,
 )
-from countersign.webhook.allows import answer_allow, deny_until_retained, wait_for_history
 from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.approvals import RecentApprovals, validate_approval
-from countersign.webhook.change_requests import ChangeRequestOpener
+from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.denials import (
     annotate_if_possible,
     answer_after_error,
-    answer_denial,
-    count_losses,
-    deny_if_approval_is_impossible,
-    deny_invalid_custom_resource,
 )
 from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.evaluate import (
-    ChangeEvaluator,
-    Evaluation,
     ProtectedRequest,
-)
-from countersign.webhook.live_decision import (
-    CONTENDED,
-    build_live_query,
-    decide_live,
 )
 from countersign.webhook.scale_down import (
     classify_scale_down,
     classify_scale_to_zero,
 )
+from countersign.webhook.write_access import WriteAccessCheck
 
 _log = logging.getLogger(__name__)
-
-_MAX_ATTEMPTS_TO_OPEN: Final = 4
-"""How often step 4 tries to open a change request, while other calls keep opening it first."""
 
 _UNRECORDED: Final = denial.deny_on_internal_error("the decision could not be recorded.")
 
 
 class AdmissionPipeline:
-    """The service that answers admission reviews at /validate and /rules."""
+    """The service that answers admission reviews at /validate, /rules and /access."""
 
     def __init__(
         self,
         dependencies: WebhookDependencies,
-        evaluator: ChangeEvaluator,
-        opener: ChangeRequestOpener,
+        decider: ChangeDecider,
         agent_rules: AgentRuleEvaluator,
+        write_access: WriteAccessCheck,
+        recent_approvals: RecentApprovals,
     ) -> None:
         self._agent_rules = agent_rules
         self._dependencies = dependencies
-        self._evaluator = evaluator
-        self._opener = opener
-        self._recent_approvals = RecentApprovals(dependencies.clock)
+        self._decider = decider
+        self._write_access = write_access
+        self._recent_approvals = recent_approvals
 
     def check_readiness(self) -> str:
         """Return why the service cannot answer reviews now, or "" if it is ready."""
@@ -155,6 +133,8 @@ class AdmissionPipeline:
     async def _fail_closed(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
         """Run steps 1 to 5, and turn every error into a denial, except for a revocation."""
         try:
+            if admission.request.is_access_check:  # The other calls make their copies as usual.
+                return await self._write_access.answer(admission)
             answer = await self._decide(admission, rules=rules)  # Steps 1 to 4
             answer = await self._copy_to_history(admission.request, answer)  # Step 5
         except CannotDecideError as error:
@@ -173,34 +153,15 @@ class AdmissionPipeline:
         protected = await self._classify_or_answer(admission, rules=rules)
         if isinstance(protected, AdmissionAnswer):
             return protected
-        # For the subresource `scale`, step 1 has put the whole workload into `old_object`.
-        admission = replace(admission, request=protected.request)
-
-        # Step 2: decide from the cache
-        evaluation = await self._decide_from_cache(admission, protected.change, protected.snapshot)
-        # Nobody should approve an invalid object. If the write is forbidden anyway, say that.
-        if evaluation.findings.errors and not isinstance(evaluation.verdict, Forbidden):
-            return deny_invalid_custom_resource(admission.request, evaluation)
-
-        # Step 3: recheck an allow, or a denial that a new Approval may have lifted
-        verdict = evaluation.verdict
-        if isinstance(verdict, AllowVerdict) or self._has_recent_approval(verdict):
-            rechecked = await self._recheck_live(admission, evaluation)
-            if isinstance(rechecked, AdmissionAnswer):
-                return rechecked
-            evaluation = rechecked
-
-        # Step 4: build the answer
-        answer = await self._build_answer(admission, evaluation)
-        if protected.rule:
-            return add_rule_name_to_logs(answer, protected.rule)
-        return answer
+        return await self._decider.answer(admission, protected)  # Steps 2 to 4
 
     async def _classify_or_answer(
         self, admission: Admission, *, rules: bool
     ) -> ProtectedRequest | AdmissionAnswer:
         """Step 1. Returns the protected change for step 2, or the answer to any other request."""
         request = admission.request
+        if answer := await self._write_access.find_denial(admission):
+            return answer
         snapshot = self._dependencies.state.snapshot()
         # Some agent rules deny whatever they match. Check those first, at both endpoints, so that
         # nobody is asked to approve a request that is forbidden anyway.
@@ -242,90 +203,6 @@ class AdmissionPipeline:
         approval = self._dependencies.parsers.parse_approval(document)
         return await validate_approval(admission, approval, self._recent_approvals)
 
-    async def _decide_from_cache(
-        self, admission: Admission, change: ProtectedChange, snapshot: Snapshot
-    ) -> Evaluation:
-        """Step 2."""
-        evaluation = await self._evaluate(admission, change, snapshot, {})
-        if not _must_count_losses_first(evaluation):
-            return evaluation
-        losses = await count_losses(admission, evaluation.facts)
-        snapshot = self._dependencies.state.snapshot()  # The cache may have changed meanwhile.
-        return await self._evaluate(admission, change, snapshot, {change.target: losses})
-
-    async def _evaluate(
-        self,
-        admission: Admission,
-        change: ProtectedChange,
-        snapshot: Snapshot,
-        losses: Mapping[Target, Losses],
-    ) -> Evaluation:
-        """Evaluate on this snapshot, or after a live read if it lacks the target's namespace."""
-
-        def evaluate(snapshot: Snapshot) -> Evaluation:
-            now = self._dependencies.clock.now()
-            return self._evaluator.evaluate_change(admission.request, change, snapshot, now, losses)
-
-        try:
-            return evaluate(snapshot)
-        except UnknownNamespaceError as error:
-            # A request can arrive before the watch event of its new namespace.
-            query = LiveReadQuery(namespace=error.namespace)
-        live_read = await admission.read_live(query)
-        return evaluate(live_read.snapshot)
-
-    async def _recheck_live(
-        self, admission: Admission, evaluation: Evaluation
-    ) -> Evaluation | AdmissionAnswer:
-        """Step 3. Returns the evaluation for step 4, or a denial that asks for a retry."""
-        evaluation = await self._decide_again(admission, evaluation)
-        verdict = evaluation.verdict
-        if not isinstance(verdict, AllowVerdict):
-            return evaluation
-        had_to_wait = await wait_for_history(admission, evaluation)
-        if not had_to_wait:
-            return evaluation
-        try:
-            # A reviewer may have rejected the change request while we waited.
-            return await self._decide_again(admission, evaluation)
-        except CannotDecideError as error:
-            # The wait may have left this read only a second, so answer with what was true before
-            # it. If the error has another cause, the first read of the retry reports it.
-            _log.warning(
-                "review %s, after waiting for the operator: %s", admission.request.uid, error
-            )
-            return deny_until_retained(admission, evaluation.facts, verdict)
-
-    async def _decide_again(
-        self, admission: Admission, evaluation: Evaluation, also_read: ChangeRequest | None = None
-    ) -> Evaluation:
-        query = build_live_query(evaluation)
-        if also_read:
-            query = replace(query, requests=(*query.requests, also_read.meta.name))
-        return await decide_live(admission, self._evaluator, evaluation.facts.change, query)
-
-    def _has_recent_approval(self, verdict: Denial) -> bool:
-        return (
-            isinstance(verdict, AwaitingApproval)
-            and verdict.change_request.meta.name in self._recent_approvals
-        )
-
-    async def _build_answer(self, admission: Admission, evaluation: Evaluation) -> AdmissionAnswer:
-        """Step 4. Decides again if another webhook call has just opened the change request."""
-        for _ in range(_MAX_ATTEMPTS_TO_OPEN):
-            if denied := deny_if_approval_is_impossible(admission.request, evaluation):
-                return denied
-            verdict = evaluation.verdict
-            if isinstance(verdict, AllowVerdict):
-                return await answer_allow(admission, evaluation, verdict)
-            match await answer_denial(admission, self._opener, evaluation.facts, verdict):
-                case AdmissionAnswer() as answer:
-                    warnings = (*answer.warnings, *evaluation.findings.warnings)
-                    return replace(answer, warnings=warnings)
-                case ChangeRequest() as already_open:  # It may even be approved by now.
-                    evaluation = await self._decide_again(admission, evaluation, already_open)
-        raise CannotDecideError(CONTENDED)
-
     async def _copy_to_history(self, request: Request, answer: AdmissionAnswer) -> AdmissionAnswer:
         """Step 5."""
         history = self._dependencies.history
@@ -354,22 +231,3 @@ class AdmissionPipeline:
         if answer.reason is Reason.AUDIT and not request.dry_run:
             metrics.count_audit_mode_allow(answer.audit["environments"].split(","))
         return answer
-
-
-def _must_count_losses_first(evaluation: Evaluation) -> bool:
-    """Whether a new change request's environments may depend on what is deleted with the target.
-
-    For example, a Deployment that owns PVCs is also covered by environments that protect only data.
-    An allow needs no count in step 2: step 3 counts, and can turn it into a denial. That is how an
-    unprotected object that owns a PVC is denied.
-
-    A namespace's environments depend only on its labels, so its PVCs are counted later, when the
-    change request is opened.
-    """
-    change = evaluation.facts.change
-    return (
-        isinstance(evaluation.verdict, NeedsChangeRequest)
-        and isinstance(change, Deletion)
-        and change.kind != NAMESPACES
-        and must_count_losses(change.target)
-    )

@@ -25,6 +25,7 @@ from countersign.api.names import (
     HEARTBEAT,
     HEARTBEAT_RESPONSE,
     STOPPED_WATCHES_WARNING,
+    WRITE_ACCESS_PATH,
 )
 from countersign.decision import denial
 from countersign.decision.request import Request
@@ -96,6 +97,12 @@ def build_decision_router(service: ReviewService, metrics: EndpointMetrics) -> A
         """Decide on a request that matches an agent rule."""
         review = decode_admission_review(await request.body())
         return await _reply(service, metrics, review, rules=True)
+
+    @router.post(WRITE_ACCESS_PATH)
+    async def check_write_access(request: HttpRequest) -> Response:
+        """Decide on an agent's write in an environment with `agentWrites`."""
+        review = decode_admission_review(await request.body())
+        return await _reply(service, metrics, replace(review, is_access_check=True), rules=False)
 
     return router
 

@@ -91,6 +91,8 @@ async def deny_if_scale_to_zero_deletes_pvcs(
     work is denied too. The callers skip this check if no environment in Enforce mode requires
     approval from the requester, or if break-glass allows the request.
     """
+    if facts.change.target.is_write_access:  # That decision is not about the StatefulSet.
+        return None
     request = admission.request
     old = request.old_object
     deletes_pvcs = any(

@@ -8,6 +8,7 @@ from pydantic import Field, StrictBool, StrictInt, ValidationError
 from countersign.api.names import DEFAULT_ENVIRONMENT
 from countersign.api.types import (
     DEFAULT_KEEP_DELETED,
+    AgentWrites,
     ApprovalRules,
     BreakGlass,
     GroupResource,
@@ -305,9 +306,16 @@ class ProtectedEnvironmentSpec(Closed):
             f"{render_duration(DEFAULT_KEEP_DELETED)}. With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day."
         ),
     ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
-    # The next three fields have no CRD default, which the API server would add to every object.
+    # The next four fields have no CRD default, which the API server would add to every object.
     # During an upgrade or after a rollback, pods of a release without these fields would reject
     # those objects.
+    agent_writes: Annotated[
+        AgentWrites | None,
+        Field(
+            description="OnApproval: an agent can write or exec in one of these namespaces only after reviewers have approved its access, which lasts for approvals.useWithin, at most an hour. "
+            "Protected deletions require only their own approval. This needs a selector, and has no effect in Audit mode. Default: agents' ordinary writes need no approval."
+        ),
+    ] = None
     retain_volumes: Annotated[
         RetainVolumes | None,
         Field(
@@ -475,6 +483,7 @@ def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
         retain_volumes=spec.retain_volumes or RetainVolumes.ON_APPROVAL,
         excluded_storage_classes=spec.excluded_storage_classes or (),
         record_deletions=spec.record_deletions or RecordDeletions.ON_APPROVAL,
+        agent_writes=spec.agent_writes,
         in_force=is_in_force(obj),
     )
 

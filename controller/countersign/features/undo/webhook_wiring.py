@@ -56,8 +56,10 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         crd_objects=crd_objects,
         creations=creations,
     )
-    follow_ups = FollowUpDenier(api, dependencies, context.evaluator, creations)
-    endpoint = HistoryEndpoint(dependencies, settings, recorder, rule, follow_ups)
+    follow_ups = FollowUpDenier(api, dependencies, context.decider, creations)
+    endpoint = HistoryEndpoint(
+        dependencies, settings, recorder, rule, follow_ups, context.write_access
+    )
     router = create_admission_review_router(answer_unreadable=endpoint.answer_unreadable_review)
 
     @router.post(PATH)

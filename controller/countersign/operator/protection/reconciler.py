@@ -31,6 +31,10 @@ from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.key_expiry import find_reviewer_shortage_time
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.write_access_selectors import (
+    explain_unenforceable_selector,
+    list_label_selectors,
+)
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.kube.words import format_truncated_list
 from countersign.operator.events import ApiEventRecorder
@@ -196,16 +200,20 @@ def _build_can_sign_condition(reviewer: Reviewer, now: datetime) -> Condition:
 
 
 def _build_environment_status_updates(
-    environments: Iterable[ProtectedEnvironment],
+    environments: Collection[ProtectedEnvironment],
     snapshot: Snapshot,
     now: datetime,
     webhook_condition: Condition,
 ) -> Iterable[StatusReport]:
+    taken = list_label_selectors(environments)
     for environment in sorted(environments, key=lambda environment: environment.meta.name):
+        in_force = webhook_condition
+        if why := explain_unenforceable_selector(environment, taken, snapshot):
+            in_force = Condition("InForce", holds=False, reason="UnsupportedSelector", message=why)
         yield StatusReport(
             "protectedenvironments",
             environment.meta,
-            (webhook_condition, _build_enough_reviewers_condition(environment, snapshot, now)),
+            (in_force, _build_enough_reviewers_condition(environment, snapshot, now)),
         )
 
 

@@ -21,6 +21,7 @@ from countersign.policies.webhook_split import split_webhooks_by_namespace_selec
 from countersign.policies.webhooks.agents import build_webhooks_for_agents
 from countersign.policies.webhooks.custom_resources import build_custom_resource_webhooks
 from countersign.policies.webhooks.non_agents import build_webhooks_for_non_agents
+from countersign.policies.webhooks.write_access import build_write_access_webhooks
 
 
 def build_webhook_configuration(
@@ -36,6 +37,7 @@ def build_webhook_configuration(
     entries = [
         *build_webhooks_for_agents(cluster_config, agent_shards, environments),
         *agent_rule_webhooks,
+        *build_write_access_webhooks(cluster_config, agent_shards, environments),
         *build_webhooks_for_non_agents(cluster_config, agent_shards, environments),
         *build_custom_resource_webhooks(cluster_config, agent_shards, environments),
     ]

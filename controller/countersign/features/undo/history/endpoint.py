@@ -11,6 +11,7 @@ from typing import Final
 
 from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
 from countersign.config.settings import Settings
+from countersign.decision.denial import deny_on_internal_error
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.features.undo.history.copy_rule import (
@@ -30,12 +31,17 @@ from countersign.features.undo.history.webhook_configuration import (
 )
 from countersign.http.admission_review import InvalidReviewError, encode_admission_response
 from countersign.http.review_route import HttpReply
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.webhook.admission import Admission
+from countersign.webhook.denials import answer_after_error
 from countersign.webhook.dependencies import WebhookDependencies
+from countersign.webhook.write_access import WriteAccessCheck
 
 _log: Final = logging.getLogger(__name__)
 
 _ALLOW: Final = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
+# Seconds, less than the API server waits for /history (webhook_configuration.py).
+_WAIT_FOR_ACCESS_CHECK: Final = 1.8
 
 
 class HistoryEndpoint:
@@ -46,12 +52,14 @@ class HistoryEndpoint:
         recorder: HistoryRecorder,
         rule: CopyRule,
         follow_ups: FollowUpDenier,
+        write_access: WriteAccessCheck,
     ) -> None:
         self._dependencies = dependencies
         self._settings = settings
         self._recorder = recorder
         self._rule = rule
         self._follow_ups = follow_ups
+        self._write_access = write_access
 
     def get_path(self, route: str = PATH) -> str:
         """Return the URL path to which the API server posts, or "" while it is unknown."""
@@ -98,6 +106,8 @@ class HistoryEndpoint:
 
     async def _answer(self, request: Request) -> AdmissionAnswer:
         started = self._dependencies.clock.monotonic()
+        if denial := await self._deny_without_access(request, started):
+            return self._log_denial(request, denial, started)
         if not self._has_own_approval_rule(request) and (
             denial := await self._follow_ups.find_denial_of_workaround_attempt(request)
         ):
@@ -111,6 +121,17 @@ class HistoryEndpoint:
             return _ALLOW
         answer = await self._recorder.record_or_deny(request, _ALLOW)
         return answer if answer.allowed else self._log_denial(request, answer, started)
+
+    async def _deny_without_access(
+        self, request: Request, started: float
+    ) -> AdmissionAnswer | None:
+        """If the cache shows no access, an error denies too, since /access may know better."""
+        self._dependencies.state.snapshot()  # Without a cache, this endpoint fails open.
+        admission = Admission(request, started + _WAIT_FOR_ACCESS_CHECK, self._dependencies)
+        try:
+            return await self._write_access.find_denial(admission)
+        except CountersignError as error:
+            return answer_after_error(admission, deny_on_internal_error(str(error)))
 
     def _has_own_approval_rule(self, request: Request) -> bool:
         """Whether reviewers can approve this write, because the history does not record Secrets.

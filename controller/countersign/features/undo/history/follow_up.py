@@ -15,11 +15,10 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import NAMESPACES
-from countersign.api.types import Losses, Mode, Target
+from countersign.api.types import Target
 from countersign.decision import denial
 from countersign.decision.advice import build_helm_warnings
 from countersign.decision.classify import PODS, Deletion, is_scale_to_zero, parse_deletion
-from countersign.decision.decide import DecisionFacts
 from countersign.decision.follow_up import (
     FollowUpBlock,
     find_namespaces_blocked_after_denial,
@@ -38,9 +37,10 @@ from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import get_list, get_namespace, get_string
 from countersign.kube.errors import CountersignError
+from countersign.webhook.admission import Admission
 from countersign.webhook.annotations import annotate_answer
+from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import WebhookDependencies
-from countersign.webhook.evaluate import ChangeEvaluator
 
 _log: Final = logging.getLogger(__name__)
 
@@ -56,12 +56,12 @@ class FollowUpDenier:
         self,
         api: Api,
         dependencies: WebhookDependencies,
-        evaluator: ChangeEvaluator,
+        decider: ChangeDecider,
         creations: CreationLookup,
     ) -> None:
         self._api = api
         self._dependencies = dependencies
-        self._evaluator = evaluator
+        self._decider = decider
         self._creations = creations
 
     async def find_denial_of_workaround_attempt(self, request: Request) -> AdmissionAnswer | None:
@@ -164,26 +164,12 @@ class FollowUpDenier:
         return None if await self._was_created_by_requester(request) else block
 
     async def _is_decided_by_validating_webhook(self, request: Request, change: Deletion) -> bool:
-        """Whether /validate also evaluates this request, so that reviewers can approve it.
-
-        It does so because of the object's kind, or because the object owns data or workloads.
-        """
+        """Whether /validate also evaluates this request, so that reviewers can approve it."""
         if request.operation is not Operation.DELETE and not is_scale_to_zero(request):
             return False
-        facts = self._evaluate(request, change, {})
-        if _is_enforced(facts) or facts.is_scale_to_zero:
-            return _is_enforced(facts)
-        losses = await self._dependencies.live.count_losses(change.target, timeout=_READ_TIMEOUT)
-        if losses.is_confirmed_owner or not losses.workloads:
-            return losses.is_confirmed_owner
-        return _is_enforced(self._evaluate(request, change, {change.target: losses}))
-
-    def _evaluate(
-        self, request: Request, change: Deletion, losses: Mapping[Target, Losses]
-    ) -> DecisionFacts:
-        snapshot = self._dependencies.state.snapshot()
-        now = self._dependencies.clock.now()
-        return self._evaluator.evaluate_change(request, change, snapshot, now, losses).facts
+        deadline = self._dependencies.clock.monotonic() + _READ_TIMEOUT
+        admission = Admission(request, deadline, self._dependencies)
+        return await self._decider.evaluate_if_protected(admission, change) is not None
 
     async def _was_created_by_requester(self, request: Request) -> bool:
         """Whether the requester created the object or, for a pod and its like, its controller."""
@@ -275,7 +261,3 @@ def _build_denial(
     answer = denial.deny_workaround_after_denial(block, verb, attempted, warnings)
     verdict = DenyVerdict(answer.reason, change_request=block.request)
     return annotate_answer(request, snapshot, verdict, answer=answer)
-
-
-def _is_enforced(facts: DecisionFacts) -> bool:
-    return any(each.mode is Mode.ENFORCE for each in facts.applicable.environments)

@@ -1,0 +1,62 @@
+"""The webhook entries for all writes by agents in the environments that have `agentWrites`.
+
+They use the environments' own selectors, so they cover a new namespace without the operator. Each
+shard of agents has its own entries, so that nobody else's write ever leaves the API server.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import astuple
+from typing import Final
+
+from countersign.api.names import OUTAGE_HINT_PATH, WRITE_ACCESS_PATH
+from countersign.api.types import ProtectedEnvironment
+from countersign.decision.write_access import EXEMPT_KINDS, TOKEN_SUBRESOURCE
+from countersign.decision.write_access_selectors import Requirements, list_enforced_selectors
+from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string_list
+from countersign.kube.document import Json
+from countersign.policies.objects import (
+    NAMESPACES,
+    ClusterConfig,
+    ResourceRule,
+    build_client_config,
+    build_named_match_condition,
+    build_subresource_is_cel,
+)
+from countersign.policies.shards import AgentShard
+from countersign.policies.webhooks.entry import build_webhook_entry
+
+_RULES: Final = (
+    ResourceRule("*", ["*/*"], ["*"], "Namespaced"),
+    ResourceRule("", NAMESPACES, ["UPDATE", "DELETE"], "Cluster"),
+)
+_EXEMPT: Final = quote_string_list(f"{kind.group}/{kind.resource}" for kind in EXEMPT_KINDS)
+_IS_WRITE: Final = join_with_and(
+    join_with_or("!request.?dryRun.orValue(false)", build_subresource_is_cel(TOKEN_SUBRESOURCE)),
+    negate(f'request.resource.group + "/" + request.resource.resource in {_EXEMPT}'),
+)
+
+
+def build_write_access_webhooks(
+    cluster_config: ClusterConfig,
+    agent_shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
+) -> Iterator[Json]:
+    client = build_client_config(cluster_config, WRITE_ACCESS_PATH + OUTAGE_HINT_PATH)
+    for number, selector in enumerate(list_enforced_selectors(environments)):
+        for index, shard in enumerate(agent_shards):
+            condition = build_named_match_condition(
+                "an-agent-writes", join_with_and(shard.match_except_controllers_cel, _IS_WRITE)
+            )
+            name = f"agents-access-{number}-{index}"
+            entry = build_webhook_entry(cluster_config, name, _RULES, [condition])
+            yield entry | {"clientConfig": client, "namespaceSelector": _render_selector(selector)}
+
+
+def _render_selector(selector: Requirements) -> Json:
+    expressions = []
+    for key, operator, values in sorted(map(astuple, selector)):
+        expression = {"key": key, "operator": operator}
+        if values:  # The API server drops an empty list, which would look like tampering.
+            expression["values"] = list(values)
+        expressions.append(expression)
+    return {"matchExpressions": expressions}

@@ -1,0 +1,104 @@
+"""Denies an agent's write in a namespace to which it lacks access (decision/write_access.py).
+
+The API server calls its webhooks in parallel, and shows only the first denial. So /validate, /rules
+and /history begin with the same check as /access: all give one answer, and open one change request.
+
+Only /access allows a write because of access, and only after a live read. If the cache shows access,
+the others go on to their own checks and copies at once, as they do in any other namespace.
+"""
+
+from dataclasses import replace
+
+from countersign.cache.shared_reads import SharedLiveReads
+from countersign.decision.classify import Deletion, is_scale_to_zero, parse_deletion
+from countersign.decision.coverage import find_environments_for_write_access
+from countersign.decision.request import Operation
+from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.snapshot import Snapshot
+from countersign.decision.verdict import AllowVerdict
+from countersign.decision.write_access import build_write_access, is_write_in_namespace
+from countersign.webhook.admission import Admission
+from countersign.webhook.allows import BY_APPROVAL
+from countersign.webhook.annotations import build_allow
+from countersign.webhook.decider import ChangeDecider
+from countersign.webhook.evaluate import Evaluation, ProtectedRequest
+from countersign.webhook.scale_down import classify_scale_to_zero
+
+
+class WriteAccessCheck:
+    """Its methods raise CountersignError."""
+
+    def __init__(self, decider: ChangeDecider, shared_reads: SharedLiveReads) -> None:
+        self._decider = decider
+        self._shared_reads = shared_reads
+
+    async def answer(self, admission: Admission) -> AdmissionAnswer:
+        """The answer of /access."""
+        snapshot = admission.dependencies.state.snapshot()
+        if not is_write_in_namespace(admission.request):
+            return build_allow(admission.request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+        access = await self._evaluate_access(admission, snapshot, confirms_allow=True)
+        if not access.is_allowed and (deletion := await self._find_approvable_deletion(admission)):
+            answer = await self._decider.answer(admission, deletion)
+            if not answer.allowed or answer.reason in BY_APPROVAL:
+                return answer
+        return await self._decider.build_answer(admission, access)
+
+    async def find_denial(self, admission: Admission) -> AdmissionAnswer | None:
+        """For the other endpoints: the denial for lack of access, or None if they can go on."""
+        request = admission.request
+        snapshot = admission.dependencies.state.snapshot()
+        if not is_write_in_namespace(request) or request.namespace not in snapshot.namespaces:
+            return None
+        who = snapshot.identify(request.user)
+        if not find_environments_for_write_access(request.namespace, who, snapshot):
+            return None
+        access = await self._evaluate_access(admission, snapshot, confirms_allow=False)
+        if access.is_allowed or await self._find_approvable_deletion(admission):
+            return None
+        answer = await self._decider.build_answer(admission, access)
+        return None if answer.allowed else answer
+
+    async def _evaluate_access(
+        self, admission: Admission, snapshot: Snapshot, *, confirms_allow: bool
+    ) -> Evaluation:
+        admission = replace(admission, shared_reads=self._shared_reads)
+        change = build_write_access(admission.request, snapshot)
+        access = await self._decider.decide_from_cache(admission, change, snapshot)
+        if (access.is_allowed and confirms_allow) or self._decider.has_recent_approval(access):
+            return await self._decider.decide_again(admission, access)
+        return access
+
+    async def _find_approvable_deletion(self, admission: Admission) -> ProtectedRequest | None:
+        """The request as a deletion, if it needs or has an approval of its own. That is enough."""
+        deletion = await _classify_pure_deletion(admission)
+        if deletion is None:
+            return None
+        admission = replace(admission, request=deletion.request)
+        evaluation = await self._decider.evaluate_if_protected(admission, deletion.change)
+        if evaluation is None:
+            return None
+        if evaluation.is_own_work:  # Only a live read shows whose objects go with it.
+            evaluation = await self._decider.decide_again(admission, evaluation)
+        if evaluation.is_allowed and evaluation.verdict.reason not in BY_APPROVAL:
+            return None
+        return deletion
+
+
+async def _classify_pure_deletion(admission: Admission) -> ProtectedRequest | None:
+    """A deletion, or a scale to zero through the subresource `scale`.
+
+    Any other update that counts as a deletion could also change what its reviewers never saw.
+    """
+    request = admission.request
+    is_scale = request.subresource == "scale" and is_scale_to_zero(request)
+    if request.operation is not Operation.DELETE and not is_scale:
+        return None
+    change = parse_deletion(request)
+    if not isinstance(change, Deletion):
+        return None
+    snapshot = admission.dependencies.state.snapshot()
+    if not is_scale:
+        return ProtectedRequest(request, change, snapshot)
+    scale = await classify_scale_to_zero(admission, change.target, snapshot)
+    return scale if isinstance(scale, ProtectedRequest) else None
