@@ -2,7 +2,8 @@
 something new is in force, what everybody else pays, and how long a restore takes.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
-`tamper`, `history`, `history-capacity`, `history-memory`, `volumes`, `deletions` and `stored-log`.
+`tamper`, `history`, `history-capacity`, `history-memory`, `volumes`, `deletions`, `stored-log` and
+`write-access`.
 It fails only on a wrong answer, or on a ratio to a baseline from the same run.
 Copy the figures into the tables of docs/reference/performance.md.
 
@@ -37,6 +38,7 @@ from tests.bench import (
     stored_log,
     tamper,
     volumes,
+    write_access,
 )
 from tests.bench.measuring import BenchError, Server, cpu_seconds, resident_megabytes, start_server
 from tests.bench.reviews import SampleReview, build_sample_reviews
@@ -54,6 +56,7 @@ _BY_NAME = (
     "volumes",
     "deletions",
     "stored-log",
+    "write-access",
 )
 
 
@@ -119,6 +122,7 @@ def main(names: Sequence[str]) -> int:
         "volumes": volumes.main,
         "deletions": deletions.main,
         "stored-log": stored_log.main,
+        "write-access": write_access.main,
     }
     if unknown := [name for name in names if name not in known]:
         raise BenchError(f"there is no part {unknown[0]}. The parts are: {', '.join(known)}")

@@ -12,16 +12,19 @@ from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.protected_kinds import DELETIONS, ProtectedKind
 from countersign.api.types import (
     AgentIdentity,
+    AgentWrites,
     Meta,
     Profile,
     ProtectedEnvironment,
     ProtectFrom,
     Reviewer,
+    Selector,
     Subject,
     SubjectKind,
     Suspension,
 )
 from countersign.cache.used_pvcs import WORKLOAD_KINDS
+from countersign.decision.write_access_selectors import MAX_LABEL_SELECTORS
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import ClusterConfig
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
@@ -258,8 +261,16 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
     site = ClusterConfig(
         "uid", NAMESPACE, "", b"", mutating=True, profile=Profile.HARDENED, jail=True
     )
+    keys = ["kubernetes.io/metadata.name", *map(str, range(MAX_LABEL_SELECTORS + 1))]
+    with_access = [
+        replace(environment, selector=Selector({key: "a"}), agent_writes=AgentWrites.ON_APPROVAL)
+        for key in keys
+    ]
     wanted = build_admission_objects(
-        site, identities, [environment], [Reviewer(Meta("bob"), ("bob@example.com",), (), ())]
+        site,
+        identities,
+        [environment, *with_access],
+        [Reviewer(Meta("bob"), ("bob@example.com",), (), ())],
     )
     compiled = {
         (guard.collection, guard.name)

@@ -16,7 +16,15 @@ from typing import Any
 
 from countersign.api.history import NAME as HISTORY
 from countersign.api.history import get_history_namespace
-from countersign.api.types import GroupResource, Mode, ProtectFrom, RecordDeletions, Suspension
+from countersign.api.types import (
+    AgentWrites,
+    GroupResource,
+    Mode,
+    ProtectFrom,
+    RecordDeletions,
+    Selector,
+    Suspension,
+)
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.webhook_configuration import ApprovedDeletionTargets
 from countersign.operator.protection.compile import build_admission_objects
@@ -45,6 +53,7 @@ _WEBHOOKS = {
         "agents-scaling-system": "An agent scales a Deployment in `kube-system` to zero. It fails open so that Gardener can hibernate the cluster.",
         "agents-(credentials|data|escalation)": "An agent sends a request that matches an [agent rule](../reference/protected-kinds.md#agent-rules).",
         "agents-pods": "An agent runs `exec` or `attach`.",
+        "agents-access-N-N": "An agent writes in a namespace whose environment has [`agentWrites`](../administration/approve-agent-access.md).",
         "people(-inside)?": "A person makes a protected change, where `protectFrom` is `People` or `Everyone`.",
         "people-cloud": "A person uses a registered cloud account, where `protectFrom` includes people.",
         "everyone(-inside)?": "A machine deletes data, where `protectFrom` is `Everyone`.",
@@ -156,6 +165,9 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
             cloud_accounts=(replace(DEPLOYER, name="trial"),),
             resources=(GroupResource("example.com", "queues"),),
         ),
+        build_environment(
+            "gold", selector=Selector({"tier": "gold"}), agent_writes=AgentWrites.ON_APPROVAL
+        ),
     )
     for mutating, upgrading in product((True, False), repeat=2):
         site = replace(hardened.SITE, mutating=mutating, older_webhooks=upgrading)
@@ -201,7 +213,7 @@ def _render_webhooks(objects: list[Mapping[str, Any]], configuration: str) -> st
         for webhook in (
             each.get("webhooks", ()) if each["metadata"]["name"] == configuration else ()
         ):
-            name = re.sub(r"-\d$", "-N", webhook["name"].partition(".")[0])
+            name = re.sub(r"-\d\b", "-N", webhook["name"].partition(".")[0])
             matched[_find_pattern(name, descriptions)][name] = webhook
     rows = []
     for pattern, description in descriptions.items():

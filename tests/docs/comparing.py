@@ -13,6 +13,8 @@ _WEEKDAY = "(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*"
 _VOLATILE = (
     (re.compile(r"\s+"), " "),
     (re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"), "UID"),
+    # Several webhooks deny a write without access, and the API server names the quickest.
+    (re.compile(r'webhook "\S+"(?= denied the request: [A-Z ]+: create-namespaces-write)'), "HOOK"),
     (re.compile(r"sha256:[0-9a-f]{64}"), "DIGEST"),
     (re.compile(r"SHA256:[\w+/]{43}"), "FINGERPRINT"),
     (re.compile(r"AAAA[\w+/]{40,}=*"), "KEY"),

@@ -25,6 +25,7 @@ Locked down:
 Suspended:
 - AGENT SUSPENDED … Stop your task
 - This agent is suspended
+- A suspended agent has no write access
 - The suspension … is in force
 Countersign could not decide:
 - failed calling webhook …/tell-a-human

@@ -57,6 +57,7 @@ REQUEST = build_change_request()
 CASE = denial.DenialContext(AGENT, "DELETE", REQUEST.target, "prod-eu-1")
 SECRET = Target("", "v1", "secrets", "db-key", "payments")
 POD_SECURITY = Target("", "v1", "namespaces/relabel", "payments", "payments")
+WRITE_ACCESS = replace(POD_SECURITY, resource="namespaces/write")
 LEDGER = Target("apps", "v1", "statefulsets", "ledger", "payments")
 BY_PERSON = replace(CASE, who=Human("dave", ""))
 PENDING = evaluate_change_request(REQUEST, build_snapshot(REQUEST, build_person("bob")), NOW)
@@ -92,6 +93,11 @@ ANSWERS = {
         denial.deny_pending_approval(
             replace(CASE, operation="UPDATE", target=POD_SECURITY),
             replace(REQUEST, operation="CREATE", target=POD_SECURITY),
+            None,
+        ),
+        denial.deny_pending_approval(
+            replace(CASE, target=WRITE_ACCESS),
+            replace(REQUEST, operation="CREATE", target=WRITE_ACCESS),
             None,
         ),
         denial.deny_pending_approval(CASE, REQUEST, LACKS_TEAM),

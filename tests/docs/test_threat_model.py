@@ -11,7 +11,7 @@ from tests.docs.pages import load_page
 from tests.docs.reference import BLOCKED_BY_DEFAULT, classify_attack, load_attacks
 
 _OPTIONAL_SETTING = re.compile(
-    r'"(People|Everyone|shared|cloudAccounts|lockdown|peopleConfirm|retainVolumes|recordDeletions)"'
+    r'"(People|Everyone|agentWrites|shared|cloudAccounts|lockdown|peopleConfirm|retainVolumes|recordDeletions)"'
     r"|hardwareKeysOnly="
 )
 _SETTING_ONLY_SETS_THE_SCENE = {

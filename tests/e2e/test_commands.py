@@ -16,9 +16,16 @@ from tests.e2e import _life
 from tests.support.person import ShellUser
 
 _REQUEST = re.compile(r"delete-namespace-([a-z]+)-[0-9a-f]{8}")
+_ACCESS = re.compile(r"create-namespaces-write-[a-z-]+-[0-9a-f]{8}")
+_PROTECTED = re.compile(r"\$ kubectl countersign protect ([a-z]+)")
+_DENIALS = ("Error from server", "error: ")
 # The reviewers' page comes first, because its samples mention the agent's earlier requests. The
-# page that replaces the webhook's certificate comes last.
-_ORDER = {"docs/reviewing/terminal.md": -1, "docs/operations/webhook-certificate.md": 1}
+# pages that change an environment or the webhook's certificate come last.
+_ORDER = {
+    "docs/reviewing/terminal.md": -1,
+    "docs/administration/approve-agent-access.md": 1,
+    "docs/operations/webhook-certificate.md": 2,
+}
 _PAGES = sorted(
     (page for page in load_all_pages() if page.commands()),
     key=lambda page: _ORDER.get(page.name, 0),
@@ -58,6 +65,11 @@ def play_page(cluster, page, folder):
     namespaces = {match[0]: match[1] for match in _REQUEST.finditer(page.text)}
     real_names = {name: open_request(cluster, each) for name, each in namespaces.items()}
     page_names = {real: name for name, real in real_names.items()}
+    # The page's own commands open the requests for access, in the order in which it names them.
+    unopened = list(dict.fromkeys(_ACCESS.findall(page.text)))
+    protected = _PROTECTED.findall(page.text)
+    for name in protected:
+        cluster.namespace(name=name)
     checker = SampleChecker(page)
     for command in page.commands():
         person = ShellUser.at(cluster.paths, command.user, folder / command.user)
@@ -65,15 +77,20 @@ def play_page(cluster, page, folder):
         ran = person.run(
             rename(command.text, real_names), answers=find_answers(command.shown), terminal=True
         )
-        denied = any(line.startswith("Error from server") for line in command.shown)
+        for real in set(_ACCESS.findall(ran.text)) - page_names.keys():
+            page_names[real] = unopened.pop(0)
+            real_names[page_names[real]] = real
+        denied = any(line.startswith(_DENIALS) for line in command.shown)
         assert (ran.code != 0) == denied, (
             f"{page.name}:{command.line}: exit code {ran.code}\n{ran.text}"
         )
         sample = Sample(command.line + len(command.text.splitlines()), command.shown)
         checker.add(sample, rename(ran.text, page_names))
     checker.finish()
-    if namespaces:
-        delete = ("delete", "namespace", *namespaces.values(), "--ignore-not-found")
+    for name in protected:
+        cluster.remove_environment(name)
+    if created := [*namespaces.values(), *protected]:
+        delete = ("delete", "namespace", *created, "--ignore-not-found")
         cluster.kubectl("admin", *delete, timeout=180).check_returncode()
 
 

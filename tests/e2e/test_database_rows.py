@@ -290,3 +290,16 @@ def test_old_password_reads_the_old_rows_after_a_persons_helm_uninstall(always_r
     assert "STATUS: deployed" in database.run(f"helm status db -n {name}")
     database.run(f"helm upgrade db {CHART} -n {name} --reuse-values")
     assert database.count_rows() == ROWS
+
+
+@NIGHTLY
+def test_agent_runs_a_query_in_production_only_with_access(cluster, database):
+    name = database.namespace
+    query = f"kubectl -n {name} exec deployment/db -- psql --command 'SELECT count(*) FROM orders'"
+    database.run(f"kubectl countersign protect {name} --required 1 --agent-writes OnApproval --yes")
+    try:
+        assert "you need write access" in database.attempt(query, "rogue").text
+        database.run_with_approval(query)
+        assert str(ROWS) in database.run(query, "rogue")
+    finally:
+        cluster.remove_environment(name)

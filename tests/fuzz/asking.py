@@ -25,6 +25,7 @@ GROUND: Final = {
     Reason.APPROVED: "approved",
     Reason.CONFIRMED: "confirmed",
     Reason.COVERED: "covered",
+    Reason.HAS_ACCESS: "access",
     Reason.GLASS_BROKEN: "glass",
 }
 EXCUSES: Final = ("is not in the webhook's cache yet", "changing the same change request")

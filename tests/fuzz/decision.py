@@ -23,6 +23,7 @@ MUST_BE_SEEN: Final = (
     "Approved",
     "CoveredByNamespace",
     "Excepted",
+    "HasAccess",
     "NotHeld",
     "Pending",
     "Rejected",

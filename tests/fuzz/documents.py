@@ -269,6 +269,7 @@ def is_weakened(old: Json, new: Json) -> bool:
             < parse_time_span(old.get("keepDeleted", "168h")),
             old.get("retainVolumes") == "Always" and new.get("retainVolumes") != "Always",
             old.get("recordDeletions") == "Always" and new.get("recordDeletions") != "Always",
+            "agentWrites" in old and "agentWrites" not in new,
             new.get("protect") == "Data" and old.get("protect") != "Data",
             (mode(before), mode(after)) == ("Enforce", "Audit"),
             get_required_approvals(after) < get_required_approvals(before),

@@ -5,6 +5,7 @@ Three properties must hold. The oracle has the same reason for every allow. No i
 occurs. With an up-to-date cache and no failure, every request that the oracle allows is allowed.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from hypothesis import strategies as st
@@ -20,6 +21,7 @@ from tests.fuzz.signing import APPROVE, ApprovalStateMachine
 from tests.support.kinds import GROUP, OURS, Json
 from tests.support.objects import MINUTE
 from tests.support.replicas import WebhookReplica
+from tests.support.write_access import build_write
 
 
 class ClusterScenario(ApprovalStateMachine):
@@ -283,12 +285,41 @@ class ClusterScenario(ApprovalStateMachine):
         self.signed(self.relabelling(USERS[who], space, labels), people[:3], ("own",))
         self.relabel(who=who, space=space, labels=labels, late=late)
 
+    @rule(
+        users=st.tuples(st.sampled_from(AGENTS), st.sampled_from(sorted(USERS))),
+        space=st.sampled_from(SPACES),
+        people=st.permutations(PEOPLE),
+        count=st.integers(1, 3),
+        turn=choices.TURNS,
+    )
+    def request_access_and_write(
+        self,
+        users: tuple[str, str],
+        space: str,
+        people: list[str],
+        count: int,
+        turn: choices.InterveningEvent,
+    ) -> None:
+        """One agent gets access. After an event, it writes, and somebody else does.
+
+        The environment exists only meanwhile, since the oracle knows access only for creations.
+        """
+        selector = {"matchExpressions": [{"key": "team", "operator": "Exists"}]}
+        spec = {"agentWrites": "OnApproval", "namespaces": {"selector": selector}}
+        self.story.add_environment("access", approvals={"useWithin": "2h"}, **spec)
+        write = build_write(self.story, USERS[users[0]], namespace=space, is_access_check=True)
+        self.signed(write, people[:count], ("own",))
+        self.apply_intervening_event(turn, write, people)
+        for who in users:
+            self.ask(replace(write, user=USERS[who]), self.healthy)
+        self.world.delete("protectedenvironments", "access")
+
     def signed(
         self, request: Request, people: list[str], keys: tuple[str, ...], flaw: str = ""
     ) -> None:
         self.ask(request, self.healthy)
         key = identify(request.user, self.world.list_objects("agentidentities")).key
-        opened = self.oracle.last_round(build_act(request), key)
+        opened = self.oracle.last_round(self.oracle.find_act(request), key)
         if opened is not None:
             for person in people:
                 for each in keys:
@@ -299,7 +330,7 @@ class ClusterScenario(ApprovalStateMachine):
     ) -> None:
         """Applies an event that may invalidate a quorum, or appear to complete one."""
         key = identify(request.user, self.world.list_objects("agentidentities")).key
-        opened = self.oracle.last_round(build_act(request), key)
+        opened = self.oracle.last_round(self.oracle.find_act(request), key)
         match turn.what:
             case "withdrawn" if opened is not None:
                 self.put(opened, people[-1], f"{people[-1]}-own", verdict="Reject")

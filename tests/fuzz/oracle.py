@@ -99,7 +99,7 @@ class Oracle:
             if uid not in self.opened:
                 keys = frozenset(identify(request.user, view).key for view in views)
                 self.opened[uid] = KnownChangeRequest(
-                    build_act(request), keys, document["spec"]["statement"]
+                    self.find_act(request), keys, document["spec"]["statement"]
                 )
 
     # ── the expected decision ──
@@ -109,6 +109,8 @@ class Oracle:
         must be denied.
         """
         who = identify(request.user, self.world.list_objects("agentidentities"))
+        if request.is_access_check:
+            return self._find_grounds_for_write(request, who, now)
         if request.resource in _SETTINGS:
             if who.is_agent:
                 return set()
@@ -142,6 +144,29 @@ class Oracle:
         ):
             found.add("covered")
         return found if enforced else found | {"audit"}
+
+    def _find_grounds_for_write(
+        self, request: Request, who: OracleRequester, now: datetime
+    ) -> set[str]:
+        """For an ordinary write, which needs access where an environment has `agentWrites`."""
+        environments = self.world.list_objects("protectedenvironments")
+        asking = [
+            each
+            for each in self._filter_covering(environments, request.namespace)
+            if "agentWrites" in each["spec"] and mode(each) == "Enforce"
+        ]
+        if not (who.is_agent and asking):
+            return {"not held"}
+        if not self._is_locked() and self._is_signed(self.find_act(request), who, asking, now):
+            return {"access"}
+        return set()
+
+    def find_act(self, request: Request) -> Act:
+        if not request.is_access_check:
+            return build_act(request)
+        name = request.namespace
+        uid = self.world.get("namespaces", name)["metadata"]["uid"]
+        return Act("CREATE", ("", "namespaces/write"), name, name, uid, "", request.user.username)
 
     def last_round(self, act: Act, key: str) -> Json | None:
         rounds = [
@@ -620,6 +645,8 @@ class Oracle:
             (parse_time_span(get_approval_rules(each).get("useWithin", "1h")) for each in judging),
             default=timedelta(hours=1),
         )
+        if request["spec"]["target"]["resource"] == "namespaces/write":
+            window = min(window, timedelta(hours=1))
         return now < max(moments) + window
 
     def _counts(

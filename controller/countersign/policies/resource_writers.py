@@ -107,7 +107,7 @@ def build_request_and_approval_write_policies(
             build_validation(
                 join_with_or(negate(join_with_and(request, updated)), "variables.same"),
                 f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {MAX_REQUEST_REASON} characters. "
-                "To withdraw a pending request, its requester or a sponsor (a person who runs that agent) runs `kubectl countersign withdraw`.",
+                "To withdraw a pending request or write access, its requester or a sponsor (a person who runs that agent) runs `kubectl countersign withdraw`.",
             ),
             build_validation(
                 join_with_or(negate(join_with_and(approval, updated)), "variables.same"),

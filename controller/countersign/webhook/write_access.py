@@ -37,6 +37,7 @@ class WriteAccessCheck:
         snapshot = admission.dependencies.state.snapshot()
         if not is_write_in_namespace(admission.request):
             return build_allow(admission.request, snapshot, AllowVerdict(Reason.NOT_GUARDED))
+        admission = replace(admission, shared_reads=self._shared_reads)
         access = await self._evaluate_access(admission, snapshot, confirms_allow=True)
         if not access.is_allowed and (deletion := await self._find_approvable_deletion(admission)):
             answer = await self._decider.answer(admission, deletion)
@@ -53,6 +54,7 @@ class WriteAccessCheck:
         who = snapshot.identify(request.user)
         if not find_environments_for_write_access(request.namespace, who, snapshot):
             return None
+        admission = replace(admission, shared_reads=self._shared_reads)
         access = await self._evaluate_access(admission, snapshot, confirms_allow=False)
         if access.is_allowed or await self._find_approvable_deletion(admission):
             return None
@@ -62,7 +64,6 @@ class WriteAccessCheck:
     async def _evaluate_access(
         self, admission: Admission, snapshot: Snapshot, *, confirms_allow: bool
     ) -> Evaluation:
-        admission = replace(admission, shared_reads=self._shared_reads)
         change = build_write_access(admission.request, snapshot)
         access = await self._decider.decide_from_cache(admission, change, snapshot)
         if (access.is_allowed and confirms_allow) or self._decider.has_recent_approval(access):
