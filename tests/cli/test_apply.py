@@ -19,8 +19,8 @@ WAIT = (
     "wait",
     "--for=condition=InForce",
     "agentidentities.kube-countersign.dev/kiro",
-    "--timeout=60s",
 )
+WAITS = [(*WAIT, f"--timeout={seconds}s") for seconds in (5, 10, 45)]
 
 
 @pytest.fixture(autouse=True)
@@ -159,15 +159,18 @@ def test_patch_includes_the_resource_version_to_detect_conflicts():
 def test_agent_gets_no_role_binding_until_the_admission_policies_cover_it():
     documents = build_agent_manifests("kiro", ["alice"], create_namespace=True)
     cluster = FakeKubectl(
-        documents[0], answers={WAIT: KubectlError("", "error: timed out waiting for the condition")}
+        documents[0],
+        answers=dict.fromkeys(
+            WAITS, KubectlError("", "error: timed out waiting for the condition")
+        ),
     )
     for _ in range(2):
         with pytest.raises(
-            KubectlError, match=r"not in force after a minute(?s:.*) run the same command again"
+            CountersignError, match=r"not in force after a minute(?s:.*) run the same command again"
         ):
             apply_manifests(cluster, cluster.build_interactive_terminal("y"), documents)
     assert [each["kind"] for _, each in cluster.written] == ["ServiceAccount", "AgentIdentity"]
-    cluster.answers[WAIT] = "condition met"
+    cluster.answers[WAITS[-1]] = "condition met"
     apply_manifests(cluster, cluster.build_interactive_terminal("y"), documents)
     assert [each["kind"] for _, each in cluster.written[2:]] == ["ClusterRoleBinding"], (
         "done again, it goes on where it stopped"

@@ -20,7 +20,7 @@ with `commands/list.py`, which does just that, and then read `kubectl.py`.
   kubeconfig, `impersonation.py` checks that it cannot act as another user, and `child_process.py`
   starts it.
 - Checking a cluster. `dry_run_deletion.py` proves that an agent's deletion requires approval, and
-  `access.py` reads who may do what.
+  `access.py` reads who may do what. `write_access_gaps.py` finds the bypasses of `agentWrites`.
 
 The plugin must start quickly, so slow imports, above all the schemas, are often inside functions.
 """

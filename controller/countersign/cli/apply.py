@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from countersign.api.names import API_VERSION, MANUAL
 from countersign.api.sentences import DRY_RUN
+from countersign.api.views import read_environment
 from countersign.cli.accounts import warn_of_missing_accounts, warn_of_unregistered_sponsors
 from countersign.cli.arguments import build_kubectl
 from countersign.cli.confirmation import require_confirmation
@@ -44,6 +45,8 @@ _KINDS_WITH_IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"
 
 Their InForce condition says when that is done.
 """
+_WAIT_SECONDS: Final = (5, 10, 45)
+"""A minute in parts, because `kubectl wait` does not stop for a condition that stays False."""
 
 
 class _Step(NamedTuple):
@@ -195,7 +198,7 @@ def _apply_step(cluster: KubectlClient, terminal: Terminal, step: _Step) -> None
         _create_object(cluster, change)
     title = style_green(f"{document['kind']} {get_name(document)}")
     if document["kind"] in _KINDS_WITH_IN_FORCE:
-        _wait_until_enforced(cluster, document)
+        wait_until_enforced(cluster, document)
         if change:
             terminal.print_line(title, " is in force.")
     elif change and not terminal.is_tty:
@@ -273,23 +276,28 @@ def _fail_on_unknown_fields(document: JsonObject, error: KubectlError) -> None:
         ) from None
 
 
-def _wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
+def wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
+    """Raises CountersignError after a minute, or as soon as waiting cannot help."""
     kind, name = get_string(document, "kind"), get_name(document)
-    try:
-        cluster.run_text(
-            "wait",
-            "--for=condition=InForce",
-            f"{derive_resource_name(document)}/{name}",
-            "--timeout=60s",
-        )
-    except KubectlError as error:
-        if "timed out waiting" not in error.answer:
-            raise
-        raise KubectlError(
-            f"{kind} {name} was applied, but is not in force after a minute, so the remaining objects were not applied. To see why, run: {get_program_name()} doctor\n"
-            "Then run the same command again to continue.",
-            error.answer,
-        ) from None
+    target = f"{derive_resource_name(document)}/{name}"
+    for seconds in _WAIT_SECONDS:
+        try:
+            cluster.run_text("wait", "--for=condition=InForce", target, f"--timeout={seconds}s")
+        except KubectlError as error:
+            if "timed out waiting" not in error.answer:
+                raise
+        else:
+            return
+        stored = read_environment(get_existing_object(cluster, document))
+        condition = stored.conditions.current.get("InForce")
+        if condition and condition.reason == "UnsupportedSelector":
+            raise CountersignError(
+                f"{kind} {name} is stored, but is not in force: {condition.message}\nTo change it, run: kubectl edit {target}"
+            )
+    raise CountersignError(
+        f"{kind} {name} was applied, but is not in force after a minute, so the remaining objects were not applied. To see why, run: {get_program_name()} doctor\n"
+        "Then run the same command again to continue."
+    )
 
 
 def get_existing_object(cluster: KubectlClient, document: JsonObject) -> JsonObject:

@@ -269,7 +269,7 @@ def _check_if_agent_can_use_bypass(
     scopes: list[PermissionScope] = []
     requests: list[RbacRequest] = []
     for permission in (*bypass.permissions, *bypass.extra_permissions):
-        for scope, request in _find_granted_scopes(permission, grants):
+        for scope, request in find_granted_scopes(permission, grants):
             if _is_harmless_grant(scope, request, identity, installation_settings):
                 continue
             if _can_bind_only_read_only_roles(scope, request, rbac):
@@ -318,7 +318,7 @@ def _list_access_checks_for_bypass(bypass: Bypass) -> Iterable[RbacRequest]:
     )
 
 
-def _find_granted_scopes(
+def find_granted_scopes(
     permission: RbacPermission, grants: Sequence[Grant]
 ) -> Iterable[tuple[PermissionScope, RbacRequest]]:
     """Each scope in which the permission is granted, with its request for a SubjectAccessReview."""

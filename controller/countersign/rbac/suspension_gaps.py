@@ -58,12 +58,12 @@ def find_bindings_granting_writes(identity: AgentIdentity, rbac: Rbac) -> WriteB
     grants = rbac.list_grants(
         {user.username for user in users}, {group for user in users for group in user.groups}
     )
-    bindings = sorted({grant.binding for grant in grants if _allows_writes(grant.rule)}, key=str)
+    bindings = sorted({grant.binding for grant in grants if allows_writes(grant.rule)}, key=str)
     own = tuple(each for each in bindings if _binds_only_agent(each, identity))
     return WriteBindings(own, tuple(each for each in bindings if each not in own))
 
 
-def _allows_writes(rule: PolicyRule) -> bool:
+def allows_writes(rule: PolicyRule) -> bool:
     if rule.groups <= _REVIEWS and all(each.startswith("selfsubject") for each in rule.resources):
         # SelfSubject reviews are not writes: every user may query their own identity and
         # permissions

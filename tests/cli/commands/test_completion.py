@@ -41,6 +41,7 @@ def kubectl(tmp_path, monkeypatch):
         (["doctor", "-o", ""], ["json", "yaml", ":4"]),
         (["doctor", "--output=y"], ["yaml", ":4"]),
         (["protect", "shop", "--from", "P"], ["People", ":4"]),
+        (["protect", "shop", "--agent-writes", ""], ["OnApproval", ":4"]),
         (["completion", "z"], ["zsh", ":4"]),
         (["reject", "--context=prod", "--comment", ""], [":4"]),
         (

@@ -836,3 +836,12 @@ def test_doctor_fails_once_for_a_stopped_watch_and_names_unreadable_objects():
     assert "environment shop: Unreadable: reviewers odd." in get_messages(
         findings, FindingState.CHECK
     )
+
+
+def test_bypass_is_a_failure_only_with_agent_writes():
+    cluster = build_cluster(build_agent("kiro", IMPERSONATES))
+    assert not get_messages(collect_findings(cluster, NOW), FindingState.FAILED)
+    gold = {"selector": {"matchLabels": {"tier": "gold"}}}
+    cluster.put(build_environment("gold", agentWrites="OnApproval", namespaces=gold))
+    [failure] = get_messages(collect_findings(cluster, NOW), FindingState.FAILED)
+    assert "bypass agentWrites in environment gold" in failure

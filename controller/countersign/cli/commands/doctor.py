@@ -165,6 +165,7 @@ def collect_findings(
     from countersign.cli.commands.doctor_unregistered import (  # noqa: PLC0415  # It needs the schemas too
         check_unregistered_agents,
     )
+    from countersign.cli.write_access_gaps import check_write_access  # noqa: PLC0415  # It needs the schemas too
 
     # Step 1: read. `list_if_allowed` gives None if the user may not list that kind.
     environments, identities, rbac, *others = run_concurrently(
@@ -272,6 +273,7 @@ def collect_findings(
         *_warn_of_direct_bypasses(agents),
         *_report_absence_of_direct_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, objects.service_accounts),
+        *check_write_access(environments, identities, namespaces, rbac),
         *check_token_secrets(objects, rbac),
         *check_pod_security(objects, rbac),
         *_check_privileged_accounts(environments),

@@ -7,10 +7,11 @@ import argparse
 import re
 import sys
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Final
 
 from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP, MANUAL
-from countersign.api.types import ProtectFrom, RecordDeletions, RetainVolumes
+from countersign.api.types import AgentWrites, ProtectFrom, RecordDeletions, RetainVolumes
 from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.apply import (
     add_apply_flags,
@@ -18,6 +19,7 @@ from countersign.cli.apply import (
     get_existing_object,
     is_dry_run,
     merge_key_lists,
+    wait_until_enforced,
 )
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.ci_users import (
@@ -52,6 +54,7 @@ _EXAMPLES: Final = """\
   {program} protect payments --required 3                change only the number of approvals
   {program} protect payments --required 1 --retain-volumes Always    keep its disks for undo, whoever deletes them
   {program} protect payments --required 1 --record-deletions Always  likewise, copy its objects and Secrets
+  {program} protect payments --required 1 --agent-writes OnApproval  agents need approval before they write there
   {program} protect vault --required 1 --from People     people need approval too
   {program} protect vault --exempt deploy@example.com    except for this pipeline
   {program} protect shop --people-confirm                people confirm their own deletions with a security key
@@ -121,6 +124,11 @@ def protect_command(arguments: Sequence[str]) -> int:
         choices=[each.value for each in RecordDeletions],
         help="with Always, deleted objects and Secrets are copied for undo, whoever deletes them (default for a new environment: OnApproval)",
     )
+    parser.add_argument(
+        "--agent-writes",
+        choices=[each.value for each in AgentWrites],
+        help="an agent can write or exec there only after reviewers have approved its access, for up to an hour (default for a new environment: ordinary writes need no approval)",
+    )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
     if options.people_confirm and options.protect_from == ProtectFrom.AGENTS:
@@ -142,6 +150,7 @@ def protect_command(arguments: Sequence[str]) -> int:
                     allow_self_confirmation=options.people_confirm,
                     retain_volumes=options.retain_volumes,
                     record_deletions=options.record_deletions,
+                    agent_writes=options.agent_writes,
                     exempt=options.exempt,
                 )
             ],
@@ -158,6 +167,7 @@ def protect_command(arguments: Sequence[str]) -> int:
         allow_self_confirmation=options.people_confirm,
         retain_volumes=options.retain_volumes,
         record_deletions=options.record_deletions,
+        agent_writes=options.agent_writes,
         exempt=options.exempt,
     )
     check_enough_reviewers(cluster, document)
@@ -173,9 +183,15 @@ def protect_command(arguments: Sequence[str]) -> int:
             f"This environment will require {_DEFAULT_REQUIRED} approvals, the default of `protect`. To change that, add --required NUMBER."
         )
     status = apply_or_print_manifests(options, [document], replace=True)
-    from countersign.cli.commands.protect_summary import describe_settings_in_force  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    if "agentWrites" in document["spec"]:
+        # Also if nothing has changed: the user may grant writes once this command has succeeded.
+        wait_until_enforced(cluster, document)
+    from countersign.cli.commands import protect_summary  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
-    for line in describe_settings_in_force(cluster, get_name(document), options.exempt):
+    for line in chain(
+        protect_summary.describe_settings_in_force(cluster, get_name(document), options.exempt),
+        protect_summary.describe_write_access(cluster, document),
+    ):
         Terminal().print_line(line)
     return status
 
@@ -238,6 +254,7 @@ def build_environment_manifest(
     allow_self_confirmation: bool = False,
     retain_volumes: str | None = None,
     record_deletions: str | None = None,
+    agent_writes: str | None = None,
     exempt: Sequence[str] = (),
 ) -> Json:
     """Builds the ProtectedEnvironment to apply.
@@ -268,6 +285,8 @@ def build_environment_manifest(
         spec["retainVolumes"] = retain_volumes
     if record_deletions:
         spec["recordDeletions"] = record_deletions
+    if agent_writes:
+        spec["agentWrites"] = agent_writes
     if exempt:
         users = [{"kind": "User", "name": user} for user in dict.fromkeys(exempt)]
         spec["except"] = merge_key_lists(get_list(old, "spec", "except"), users)

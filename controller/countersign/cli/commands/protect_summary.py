@@ -8,12 +8,15 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.api.types import Mode, ProtectedEnvironment
+from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
 from countersign.api.v1alpha1 import parse_environment, parse_namespace
+from countersign.cli.access import fetch_rbac
 from countersign.cli.kubectl import KubectlClient, list_if_allowed
+from countersign.cli.write_access_gaps import check_write_access
 from countersign.decision.coverage import select_applicable_environments
 from countersign.decision.identify import ActorDirectory
 from countersign.decision.request import UserInfo
+from countersign.kube.document import JsonObject
 from countersign.kube.durations import render_duration
 from countersign.kube.words import format_truncated_list
 
@@ -54,6 +57,27 @@ def describe_settings_in_force(
                 yield f"  The environment {other.meta.name} still requires approval from {user}, unless it exempts one of its groups."
 
 
+def describe_write_access(cluster: KubectlClient, document: JsonObject) -> Iterator[str]:
+    """Says what the environment's `agentWrites` does, and its limits. Raises CountersignError."""
+    own = parse_environment(document)
+    if not own.agent_writes:
+        return
+    if own.mode is Mode.AUDIT:
+        yield f"In Audit mode, agentWrites of the environment {own.meta.name} has no effect."
+        return
+    yield f"In the environment {own.meta.name}, an agent can write or exec only after reviewers have approved its access to the namespace, for up to an hour."
+    yield "  Protected deletions require only their own approval. What an agent starts or grants can outlast its access."
+    if own.protect_from is ProtectFrom.AGENTS:
+        yield "  Without --from People, one person can remove agentWrites, and so can an agent with their credentials."
+    identities = list_if_allowed(cluster, f"agentidentities.{GROUP}")
+    namespaces = list_if_allowed(cluster, "namespaces")
+    for finding in check_write_access([document], identities, namespaces, fetch_rbac(cluster)):
+        yield finding.message
+        yield from (f"  {detail}" for detail in finding.details)
+        if finding.remedy:
+            yield f"  Remedy: {finding.remedy}"
+
+
 def _select_requiring_approval(
     environments: Sequence[ProtectedEnvironment], username: str
 ) -> Sequence[ProtectedEnvironment]:
@@ -72,7 +96,10 @@ def _describe_settings(
     enforcing = [environment for environment in (own, *others) if environment.mode is Mode.ENFORCE]
     for other in enforcing:
         if other.approvals.required > own.approvals.required:
-            yield f"The environment {other.meta.name} still requires {other.approvals.required} approvals."
+            limit = ", but not for access" if own.agent_writes and not other.agent_writes else ""
+            yield f"The environment {other.meta.name} still requires {other.approvals.required} approvals{limit}."
+        if other is not own and other.requires_write_access and other.in_force:
+            yield f"The environment {other.meta.name} still requires approval before an agent writes."
         if other.protect_from.strictness > own.protect_from.strictness:
             yield f"The environment {other.meta.name} still protects from {other.protect_from.value}."
     if enforcing:
@@ -87,6 +114,8 @@ def _describe_own_work(enforcing: Sequence[ProtectedEnvironment]) -> str:
         if not environment.own_work:
             return f"The environment {environment.meta.name} requires approval even if an agent deletes a workload or PVC that it created itself."
         periods.append(environment.own_work)
+    if any(environment.requires_write_access for environment in enforcing):
+        return f"For {render_duration(min(periods))}, an agent that has access needs no further approval to delete what it created itself."
     return f"For {render_duration(min(periods))}, an agent needs no approval to delete what it created itself."
 
 
