@@ -29,6 +29,7 @@ from tests.support.replicas import (
     build_reviewer_spec,
     get_change_request_name,
 )
+from tests.support.write_access import check_access, require_access
 from tests.webhook._workloads import build_scale_request, create_object, request_deletion
 
 ALICE = build_user_info("alice@example.com")
@@ -120,6 +121,12 @@ def delete_environment(story):
 def delete_agent(story):
     story.add_agent("fixer")
     return write("agentidentities", "fixer", None)(story)
+
+
+def write_without_access(story):
+    story.world.update("agentidentities", "kiro", lambda each: each.update(status={}))
+    require_access(story)
+    return check_access(story)
 
 
 def erase_secret(story):
@@ -275,6 +282,11 @@ CASES = [
         "Change the annotations of cloud ServiceAccount payments/deployer",
         ["Grants access"],
     ),
+    (
+        write_without_access,
+        "Let an agent change namespace shop",
+        ["Looks like production", "Grants access"],
+    ),
 ]
 
 
@@ -311,7 +323,7 @@ def test_every_kind_of_request_has_a_case(documents):
     """A new kind needs an entry in presentation/kinds.py, a title, and a case here."""
     views = [parse_change_request_view(each) for each in documents]
     assert set(map(find_kind, views)) == set(RequestKind) - {RequestKind.UNKNOWN}
-    assert {each.target.subresource for each in views} == {"", *get_args(AccessAction)}
+    assert {each.target.subresource for each in views} == {"", "write", *get_args(AccessAction)}
     assert {each.__name__ for each in get_args(ProtectedChange)} == {
         "AccessRequest",
         "ConfigResourceWrite",

@@ -100,6 +100,9 @@ def format_record(record: JsonObject) -> str:
     if not get_string(record, "decision"):
         return f"{time}  {render_canonical_json({key: value for key, value in record.items() if key not in _CHAIN_FIELDS})}"
     reason = get_string(record, "fault") or get_string(record, "reason")
+    if reason == "HasAccess":  # Leave out `Allow`, since another check may have denied the write.
+        reviewers = _join_list_field(record, "reviewers")
+        return f"{time}  {reason:<19}  {_format_requester(record)}: {_format_request(record)}{dry}, attempted with write access from {reviewers}"
     if reason == "Accepted":
         reason = "Submitted"  # Kubernetes may not have stored this Approval.
     signed = (

@@ -36,6 +36,11 @@ def format_status_message(change_request: RequestView) -> str:
     return change_request.message
 
 
+def describe_open_access(change_request: RequestView) -> str:
+    """Says who has the access, until when, and whether a suspension pauses it."""
+    return f"{change_request.message} {change_request.suspension}".strip()
+
+
 def describe_status(change_request: RequestView, now: datetime) -> Fact:
     """Returns the request's state, with its approvals and the time left if it is pending.
 

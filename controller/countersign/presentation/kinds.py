@@ -32,6 +32,7 @@ class RequestKind(Enum):
     UPDATE_REVIEWER = auto()
     ADD_CONFIRMING_KEY = auto()
 
+    WRITE_ACCESS = auto()
     EXEC = auto()
     GET_TOKEN = auto()
     RUN_WORKLOAD = auto()
@@ -103,6 +104,8 @@ def _find_config_kind(request: RequestView) -> RequestKind:
 
 
 def _find_access_kind(request: RequestView) -> RequestKind:
+    if request.is_write_access:
+        return RequestKind.WRITE_ACCESS
     # Both ways of resuming a sync are the same action, so only the signed line tells them apart.
     if request.change_lines[:1] == (TURNS_ON_PRUNING,):
         return RequestKind.TURN_ON_PRUNING

@@ -64,7 +64,7 @@ def _list_signs_of_production(change_request: RequestView) -> Iterator[tuple[str
             yield source, f"{change.key}={change.old}"
     if looks_like_production(target.name):
         yield "its name", ""
-    if looks_like_production(target.namespace):
+    if looks_like_production(target.namespace) and not target.is_namespace:
         yield "the name of its namespace", ""
     if looks_like_production(change_request.volume_pvc):
         yield f"its PVC {change_request.volume_pvc}", ""

@@ -16,6 +16,7 @@ from countersign.api.names import (
     ANNOTATION_REASON,
     ANNOTATION_WITHDRAWN,
     GROUP,
+    WRITE_ACCESS_RESOURCE,
 )
 from countersign.api.outcomes import Outcome, UsageState
 from countersign.api.retention import Retention
@@ -217,6 +218,20 @@ class RequestView(NamedTuple):
         The first line of such a change says what the agent could do with the approval.
         """
         return bool(self.target.subresource)
+
+    @property
+    def is_write_access(self) -> bool:
+        return f"{self.target.kind}/{self.target.subresource}" == WRITE_ACCESS_RESOURCE
+
+    @property
+    def is_open_access(self) -> bool:
+        """If so, `message` says who has write access to which namespace, and until when."""
+        return self.is_write_access and self.outcome == Outcome.APPROVED and not self.withdrawn_by
+
+    @property
+    def was_access_granted(self) -> bool:
+        """Whether it is write access that has reached its quorum. It may have ended since."""
+        return self.is_write_access and self.approved >= self.required
 
     @property
     def approvers(self) -> list[str]:

@@ -50,6 +50,8 @@ def _describe_current_state(change_request: RequestView, now: datetime) -> Timel
             awaited = "Countersign to retain the data"
         left = format_time_left(change_request, now)
         return TimelineEvent(state, f"Waiting for {awaited}", note=(f"Expires in {left}",))
+    if state == Outcome.APPROVED and change_request.is_write_access:
+        return TimelineEvent(state, "Write access is open", note=(change_request.message,))
     if state == Outcome.APPROVED:
         return TimelineEvent(Outcome.PENDING, "Waiting for the requester to retry")
     if state == Outcome.EXECUTED:

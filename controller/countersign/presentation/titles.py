@@ -22,6 +22,7 @@ _TITLES: Final = {
     RequestKind.CREATE_REVIEWER: "Create Reviewer",
     RequestKind.UPDATE_REVIEWER: "Update Reviewer",
     RequestKind.ADD_CONFIRMING_KEY: "Add a confirming key for",
+    RequestKind.WRITE_ACCESS: "Let an agent change namespace",
     RequestKind.EXEC: "Exec into Pod",
     RequestKind.GET_TOKEN: "Get a token of ServiceAccount",
     RequestKind.RUN_WORKLOAD: "Run {kind}",

@@ -414,6 +414,15 @@ def test_rejection_records_the_reviewers_comment():
     assert desk.written[0][1]["metadata"]["name"] == f"{PAYMENTS}-bob-rejects"
 
 
+def test_approver_who_rejects_waits_until_the_rejection_is_counted():
+    desk = FakeReviewKubectl(build_change_request())
+    approve(desk, "payments")
+    desk.operator_works = False
+    terminal = desk.build_interactive_terminal("enough")
+    sign_change_requests(ReviewerVerdict.REJECT, [PAYMENTS], desk, terminal, NOW, timeout_seconds=0)
+    assert "The operator has not counted it yet" in desk.shown
+
+
 def test_reject_without_a_terminal_asks_for_the_comment_flag():
     desk = FakeReviewKubectl(build_change_request())
     with pytest.raises(NoTerminalError, match="--comment TEXT"):

@@ -499,7 +499,11 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
     expired_at = None
     if outcome == Outcome.EXPIRED and (settled := conditions.get("Settled")):
         expiry_reason = settled.reason
-        expired_at = parse_optional_time(settled.last_transition_time)
+        # An approval has already settled the request, so its end changes only `Approved`.
+        approved = conditions.get("Approved", settled)
+        expired_at = parse_optional_time(
+            max(settled.last_transition_time, approved.last_transition_time)
+        )
 
     return ChangeRequest(
         meta=meta,

@@ -1,6 +1,7 @@
 """`kubectl countersign`: lists the pending change requests.
 
-Those that this user can confirm come first, followed by those that they can approve.
+Those that this user can confirm come first, followed by those that they can approve. Open write
+access comes last.
 """
 
 import time
@@ -11,10 +12,16 @@ from typing import Final
 from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
 from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, run_concurrently
 from countersign.cli.layout import print_table, print_text, print_truncated
-from countersign.cli.request_names import CHANGE_REQUESTS, REVIEWERS, format_review_command
+from countersign.cli.open_access import print_open_access
+from countersign.cli.request_names import (
+    CHANGE_REQUESTS,
+    GET_OPEN_REQUESTS,
+    REVIEWERS,
+    format_review_command,
+)
 from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import get_list, get_name
+from countersign.kube.document import get_list, get_name, get_string
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import group_into_batches
 from countersign.presentation.change_requests import drop_superseded_requests, find_reviewer
@@ -65,7 +72,9 @@ _EXAMPLES: Final = """\
 
 def list_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
-        "", "List the change requests that are waiting for approval.", _EXAMPLES
+        "",
+        "List the change requests that are waiting for approval, and the agents' open write access.",
+        _EXAMPLES,
     )
     how = parser.add_mutually_exclusive_group()
     how.add_argument(
@@ -75,32 +84,38 @@ def list_command(arguments: Sequence[str]) -> int:
         "-o",
         "--output",
         choices=("json", "yaml", "name"),
-        help="print the change requests as kubectl does",
+        help="print the pending change requests as kubectl does",
     )
     options = parser.parse_args(arguments)
     cluster, terminal, clock = build_kubectl(options), Terminal(), SystemClock()
     if options.output:
         write_utf8_output(cluster.run_text(*_GET_PENDING, "-o", options.output))
         return 0
-    pending, me = run_concurrently(
-        lambda: _list_pending_requests(cluster), lambda: _find_current_user_reviewer_name(cluster)
+    requests, me = run_concurrently(
+        lambda: _list_open_requests(cluster), lambda: _find_current_user_reviewer_name(cluster)
     )
-    while options.watch:
-        terminal.clear_screen()
+    while True:
+        if options.watch:
+            terminal.clear_screen()
+        pending = drop_superseded_requests(request for request in requests if request.is_pending)
         print_pending_requests(pending, me, terminal, clock.now(), collect_kubectl_flags(options))
-        pending = _poll_pending_requests(cluster, terminal)
-    print_pending_requests(pending, me, terminal, clock.now(), collect_kubectl_flags(options))
-    return 0
+        print_open_access(requests, terminal)
+        if not options.watch:
+            return 0
+        requests = _poll_open_requests(cluster, terminal)
 
 
-def _list_pending_requests(cluster: KubectlClient) -> Sequence[RequestView]:
-    return drop_superseded_requests(
-        map(parse_change_request_view, get_list(cluster.run_json(*_GET_PENDING), "items"))
-    )
+def _list_open_requests(cluster: KubectlClient) -> Sequence[RequestView]:
+    """Returns those whose status says that they are pending or approved."""
+    return [
+        parse_change_request_view(document)
+        for document in get_list(cluster.run_json(*GET_OPEN_REQUESTS), "items")
+        if get_string(document, "status", "outcome")
+    ]
 
 
-def _poll_pending_requests(cluster: KubectlClient, terminal: Terminal) -> Sequence[RequestView]:
-    """Sleeps, then lists the pending change requests again.
+def _poll_open_requests(cluster: KubectlClient, terminal: Terminal) -> Sequence[RequestView]:
+    """Sleeps, then lists the open change requests again.
 
     Keeps retrying during an outage. Raises KubectlError if retrying cannot help.
     """
@@ -108,7 +123,7 @@ def _poll_pending_requests(cluster: KubectlClient, terminal: Terminal) -> Sequen
     while True:
         time.sleep(_POLL_SECONDS)
         try:
-            return _list_pending_requests(cluster)
+            return _list_open_requests(cluster)
         except KubectlError as error:
             permanent_errors = 0 if error.is_retryable else permanent_errors + 1
             if permanent_errors == _MAX_CONSECUTIVE_ERRORS:

@@ -259,7 +259,7 @@ def convert_request_to_reported_change(document: JsonObject) -> ReportedChange:
         requester=request.requester.short_name,
         environments=", ".join(request.environments),
         requested_at=request.created_at or EARLIEST_TIME,
-        approved=request.outcome in ("Approved", "Executed"),
+        approved=request.outcome in ("Approved", "Executed") or request.was_access_granted,
         rejected=request.outcome == "Rejected",
         signed_at=max((each.at for each in request.approvals if each.at), default=None),
     )
@@ -300,7 +300,7 @@ def read_changes_from_log(
         known = changes.get(key)
         if known is None or at < known.requested_at:
             changes[key] = _convert_record_to_reported_change(record, at)
-        if reason == "Approved" or (known and known.approved):
+        if reason in ("Approved", "HasAccess") or (known and known.approved):
             changes[key].approved = True
     _add_votes(changes, submitted_votes | counted_votes)
     return [change for key, change in changes.items() if key not in requested_too_early]
@@ -348,7 +348,9 @@ def _add_votes(
         change = changes.get(request)
         last_vote_at = max(times_by_verdict.values())
         if change and last_vote_at >= change.requested_at:
-            change.signed_at = last_vote_at
+            # A rejection can end write access long after its approval.
+            approved_at = (at for verdict, at in times_by_verdict.items() if verdict != "Reject")
+            change.signed_at = max(approved_at, default=last_vote_at)
             change.rejected = "Reject" in times_by_verdict
 
 

@@ -334,6 +334,8 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         Waits for all of them, but at most `timeout_seconds`.
         """
         end = time.monotonic() + self.timeout_seconds
+        # A reviewer who rejects may be among the approvers already, as when they end write access.
+        is_rejection = self.verdict is ReviewerVerdict.REJECT
         while True:
             found: JsonObject = self.cluster.run_json("get", CHANGE_REQUESTS, *request_names)
             counted = [
@@ -343,7 +345,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                     get_list(found, "items") if len(request_names) > 1 else [found],
                 )
                 if request.outcome in _FINAL_OUTCOMES[self.verdict]
-                or get_name(self.reviewer) in request.approvers
+                or (get_name(self.reviewer) in request.approvers and not is_rejection)
             ]
             if len(counted) == len(request_names) or time.monotonic() >= end:
                 return counted

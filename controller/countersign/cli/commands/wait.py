@@ -115,7 +115,7 @@ def wait_for_approval_and_run(
     job = [*sorted(request.uid for request in requests), "--", *command]
     return (
         run_job_once_across_processes(job, run_when_decided, terminal.print_line, started)
-        if command
+        if command and not any(map(_is_ended_access, requests))
         else run_when_decided()
     )
 
@@ -141,6 +141,10 @@ def _run_if_approved(
     if status and all(map(_is_obsolete, requests)):
         terminal.print_line(
             "The request ended because its target or the rules changed; nobody rejected it. If you still need the change, run your original command again."
+        )
+    elif all(map(_is_ended_access, requests)):
+        terminal.print_line(
+            "The write access has ended, so nothing was run. If you still need it, send your request again without `wait`. That opens a new change request."
         )
     elif status and command:
         terminal.print_line(
@@ -226,6 +230,10 @@ def _is_pending(request: RequestView) -> bool:
 
 def _is_rejected_or_expired(request: RequestView) -> bool:
     return request.outcome in _EXIT_BY_OUTCOME
+
+
+def _is_ended_access(request: RequestView) -> bool:
+    return request.was_access_granted and request.outcome == Outcome.EXPIRED
 
 
 def _is_obsolete(request: RequestView) -> bool:

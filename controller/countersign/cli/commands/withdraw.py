@@ -29,7 +29,7 @@ _NO_PERMISSION: Final = "You do not have permission to withdraw change requests.
 def withdraw_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "withdraw",
-        "Withdraw a pending change request: your own, or that of an agent that you sponsor (run).",
+        "Withdraw a pending change request, or end open write access: your own, or that of an agent that you sponsor (run).",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -70,17 +70,22 @@ def _withdraw_request(cluster: KubectlClient, request: RequestView, username: st
     """Returns the message for the user. Raises CountersignError."""
     name, outcome, withdrawn_by = request.name, request.outcome, request.withdrawn_by
     agent = request.requester.username if request.requester.agents else None
-    if outcome == Outcome.APPROVED:
+    if outcome == Outcome.APPROVED and not request.is_write_access:
         raise CountersignError(
             f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
         )
-    if withdrawn_by == agent != username:  # The agent has withdrawn it, and now somebody else does.
+    # The agent has withdrawn it, and now somebody else does.
+    if withdrawn_by == agent != username and not request.is_write_access:
         return _record_withdrawal_by_sponsor(cluster, name, username)
     if withdrawn_by:
         return f"{name} was already withdrawn by {withdrawn_by}. Nothing was changed."
-    if outcome != Outcome.PENDING:
+    if outcome not in (Outcome.PENDING, Outcome.APPROVED):
         return f"{name} has already ended ({outcome}), so there is nothing to withdraw."
     _annotate_request_as_withdrawn(cluster, name, username)
+    if request.is_open_access:
+        return f"{name} is withdrawn, which ends the write access to namespace {request.target.name}. What the agent has started or granted there remains."
+    if request.is_write_access:  # It causes no follow-up denials.
+        return f"{name} is withdrawn."
     return f"{name} is withdrawn." + (f" {_FOLLOW_UP}" if username == agent else "")
 
 

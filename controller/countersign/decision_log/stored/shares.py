@@ -8,7 +8,7 @@ from countersign.api.log_segment import SEGMENT_BYTES
 from countersign.api.outcomes import COUNTED
 from countersign.decision.response import Reason
 
-_USES: Final = frozenset({Reason.APPROVED, Reason.COVERED, Reason.CONFIRMED})
+_USES: Final = frozenset({Reason.APPROVED, Reason.COVERED, Reason.CONFIRMED, Reason.HAS_ACCESS})
 _MAX_BREAK_GLASS_DECISIONS: Final = 200
 _MAX_REMEMBERED: Final = 10_000
 _REMEMBER_SECONDS: Final = 24 * 3600

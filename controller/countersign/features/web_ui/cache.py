@@ -114,6 +114,7 @@ class WebUiCache:
         """The cluster's name. If none is configured, it is taken from the first request."""
         self._entries: dict[str, RequestSummary] = {}
         self._waiting: dict[str, RequestView] = {}
+        self._open_access: dict[str, RequestView] = {}
         self._passkeys: dict[str, tuple[RegisteredPasskey, ...]] = {}
         self._names: dict[str, frozenset[str]] = {}
         self._latest: Sequence[RequestView] | None = None
@@ -122,6 +123,7 @@ class WebUiCache:
         name = get_name(document)
         self._latest = None
         self._waiting.pop(name, None)
+        self._open_access.pop(name, None)
         # remove and re-insert the request, so that the dict stays ordered by last change
         self._entries.pop(name, None)
         if event == "DELETED" or get_alteration(document):
@@ -131,6 +133,8 @@ class WebUiCache:
         self._entries[name] = _build_request_summary(request)
         if request.is_pending:
             self._waiting[name] = _drop_fields_not_shown_in_inbox(request)
+        elif request.is_open_access:
+            self._open_access[name] = _drop_fields_not_shown_in_inbox(request)
 
     def handle_reviewer_event(self, event: str, document: JsonObject) -> None:
         name = get_name(document)
@@ -182,6 +186,9 @@ class WebUiCache:
         if self._latest is None:
             self._latest = drop_superseded_requests(self._waiting.values())
         return self._latest
+
+    def list_open_access(self) -> Sequence[RequestView]:
+        return sorted(self._open_access.values(), key=lambda request: request.name)
 
     def list_ended_requests(self, request_filter: RequestFilter) -> Iterator[RequestSummary]:
         """The requests that reviewers have decided on, or that expired, the newest first."""

@@ -28,6 +28,7 @@ from countersign.presentation.contents import (
     may_namespace_contain_only_secrets,
 )
 from countersign.presentation.details import (
+    describe_open_access,
     format_status_message,
     format_time_left,
     list_request_details,
@@ -143,6 +144,10 @@ class PageRenderer:
             search=search,
             mine=_build_inbox_table_rows(inbox.mine, now),
             others=_build_inbox_table_rows(inbox.others, now),
+            open_access=[
+                (request, describe_open_access(request))
+                for request in _filter_requests_by_search(self._cache.list_open_access(), search)
+            ],
             batches=[
                 {"title": format_batch_title(batch), "address": f"/together/{batch[0].name}{query}"}
                 for batch in inbox.batches[:_MAX_ROWS]

@@ -154,6 +154,7 @@ def determine_change_request_outcome(
     2. It was executed after reaching its quorum.
     3. Its target is gone.
     4. It is pending, but needs no approval any more, or its target has changed. It then expires.
+       So does open write access that is no longer needed, as when its namespace was deleted.
     5. Otherwise, the state of its approvals decides.
 
     `approvers` is empty unless it has reached its quorum. `why_approval_unneeded` says why it no
@@ -166,13 +167,11 @@ def determine_change_request_outcome(
         )
     if not is_rejected and target_observation.gone:
         return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
+    is_open_access = state.phase is RequestPhase.USABLE and request.target.is_write_access
+    if why_approval_unneeded and (state.phase is RequestPhase.PENDING or is_open_access):
+        message = f"Approval is no longer needed: {why_approval_unneeded}."
+        return RequestOutcome(Outcome.EXPIRED, message, NOT_NEEDED)
     match state.phase:
-        case RequestPhase.PENDING if why_approval_unneeded:
-            return RequestOutcome(
-                Outcome.EXPIRED,
-                f"Approval is no longer needed: {why_approval_unneeded}.",
-                NOT_NEEDED,
-            )
         case RequestPhase.PENDING if target_observation.changed:
             return RequestOutcome(
                 Outcome.EXPIRED,
@@ -182,13 +181,8 @@ def determine_change_request_outcome(
         case RequestPhase.PENDING:
             return RequestOutcome(Outcome.PENDING, _describe_pending_request(request, state.tally))
         case RequestPhase.USABLE:
-            until = state.tally.usable_until
-            assert until is not None
-            verb = "confirmed it" if state.tally.confirmation else "approved"
-            return RequestOutcome(
-                Outcome.APPROVED,
-                f"{join_names_with_and(approvers)} {verb}. The requester can now run the same command again, until {format_time(until)}.",
-            )
+            message = _describe_approved_request(request, state.tally, approvers)
+            return RequestOutcome(Outcome.APPROVED, message)
         case RequestPhase.REJECTED:
             rejection = state.tally.rejection
             assert rejection is not None
@@ -198,6 +192,19 @@ def determine_change_request_outcome(
             )
         case RequestPhase.ENDED:
             return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
+
+
+def _describe_approved_request(
+    request: ChangeRequest, tally: ApprovalTally, approvers: tuple[str, ...]
+) -> str:
+    assert tally.usable_until is not None
+    names = join_names_with_and(approvers)
+    until = format_time(tally.usable_until)
+    if request.target.is_write_access:
+        # Lists of open access show this sentence. It must stay true while the agent is suspended.
+        return f"{names} approved write access to namespace {request.target.name} for {request.requester.username}, until {until}."
+    verb = "confirmed it" if tally.confirmation else "approved"
+    return f"{names} {verb}. The requester can now run the same command again, until {until}."
 
 
 def _describe_pending_request(request: ChangeRequest, tally: ApprovalTally) -> str:
@@ -340,6 +347,8 @@ def build_outcome_event(request: ChangeRequest, request_outcome: RequestOutcome)
         uid=request.meta.uid,
     )
     warning = request_outcome.outcome in (Outcome.REJECTED, Outcome.EXPIRED)
+    if request.target.is_write_access:  # It is never executed, so expiry is its normal end.
+        warning = request_outcome.outcome is Outcome.REJECTED
     return KubernetesEvent(
         "ChangeRequest",
         about,

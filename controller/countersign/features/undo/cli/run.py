@@ -16,6 +16,7 @@ from functools import partial
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
+from countersign.cli.open_access import print_open_access
 from countersign.cli.printed_commands import format_command
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.apply.applier import apply_plan
@@ -34,7 +35,10 @@ from countersign.features.undo.cli.plan.consent import confirm_plan
 from countersign.features.undo.cli.plan.outages import count_stopped_as_replaced, find_outages
 from countersign.features.undo.cli.plan.planner import Plan, build_plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.change_requests import list_executed_requests
+from countersign.features.undo.cli.read.change_requests import (
+    list_approved_requests,
+    list_executed_requests,
+)
 from countersign.features.undo.cli.read.history_filter import (
     HistoryFilter,
     build_unknown_name_error,
@@ -208,8 +212,10 @@ def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
     volumes = read_volumes_of(context.cluster, named)
     outages = find_outages(context.cluster, plan.steps, replace=context.options.replace)
     details = PlanDetails(context.now, context.records, requests, volumes, outages)
+    approved = list_approved_requests(context.cluster, {place.name for place in plan.namespaces})
     context.terminal.set_progress("")
     print_plan(context.terminal, selection, plan, details)
+    print_open_access(approved, context.terminal)
 
 
 def _apply_and_verify(

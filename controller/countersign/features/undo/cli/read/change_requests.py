@@ -1,6 +1,7 @@
 """Reads ChangeRequests, as far as the user may. The functions raise KubectlError."""
 
 import re
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from countersign.api.names import API_ROOT
@@ -37,6 +38,20 @@ def read_requested_deletion(cluster: KubectlClient, name: str) -> RequestedDelet
         return None
     fields = [get_string(request, "spec", "target", field) for field in ObjectLocation._fields]
     return RequestedDeletion(ObjectLocation(*fields).effective_namespace, uid)
+
+
+def list_approved_requests(
+    cluster: KubectlClient, namespaces: Collection[str]
+) -> list[RequestView]:
+    """It raises nothing, and is empty after any error, because no step of `undo` depends on it."""
+    if not namespaces:
+        return []
+    try:
+        found = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Approved"))
+    except KubectlError:
+        return []
+    requests = map(parse_change_request_view, found)
+    return [request for request in requests if request.target.namespace in namespaces]
 
 
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
