@@ -176,6 +176,29 @@ def test_protected_deletion_needs_only_its_own_approval(story, scales):
     assert not check_access(story).allowed
 
 
+@pytest.mark.parametrize("plural", ["deployments", "statefulsets"])
+def test_scaling_what_is_at_zero_already_asks_for_access(story, plural):
+    request = build_deletion(story, plural)
+    scale = {**request.old_object, "spec": {}}
+    request = replace(request, operation=Operation.UPDATE, object=scale, old_object=scale)
+    check_access(story, replace(request, subresource="scale"))
+    assert list_requested(story) == ["namespaces/write"]
+
+
+def test_access_is_verified_live_for_a_namespace_that_leaves_the_environment(story):
+    name = grant_access(story)
+    old = story.world.get("namespaces", "shop")
+    new = {**old, "metadata": {**old["metadata"], "labels": {}}}
+    leaving = story.world.build_admission_request(
+        KIRO_USER, Operation.UPDATE, "namespaces", "shop", namespace="shop", old=old, new=new
+    )
+    story.sign(get_change_request_name(story.main.ask(leaving)))
+    story.main.state.freeze()
+    assert story.main.ask(leaving).allowed
+    withdraw(story, name)
+    assert "you need write access" in story.main.ask(leaving).message
+
+
 def test_owner_of_a_workload_needs_only_its_own_approval(story):
     request = build_deletion(story, "configmaps")
     owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "web", "uid": request.target_uid}

@@ -38,7 +38,7 @@ from countersign.decision.classify import (
     classify_request,
 )
 from countersign.decision.identify import Agent
-from countersign.decision.request import Request
+from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.verdict import (
     AllowVerdict,
@@ -160,7 +160,9 @@ class AdmissionPipeline:
     ) -> ProtectedRequest | AdmissionAnswer:
         """Step 1. Returns the protected change for step 2, or the answer to any other request."""
         request = admission.request
-        if answer := await self._write_access.find_denial(admission):
+        # The API server selects a Namespace by its new labels, so /access misses one that leaves.
+        may_leave = request.kind == NAMESPACES and request.operation is Operation.UPDATE
+        if answer := await self._write_access.find_denial(admission, confirms_allow=may_leave):
             return answer
         snapshot = self._dependencies.state.snapshot()
         # Some agent rules deny whatever they match. Check those first, at both endpoints, so that

@@ -17,6 +17,7 @@ from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import AllowVerdict
 from countersign.decision.write_access import build_write_access, is_write_in_namespace
+from countersign.kube.document import get_mapping
 from countersign.webhook.admission import Admission
 from countersign.webhook.allows import BY_APPROVAL
 from countersign.webhook.annotations import build_allow
@@ -45,8 +46,13 @@ class WriteAccessCheck:
                 return answer
         return await self._decider.build_answer(admission, access)
 
-    async def find_denial(self, admission: Admission) -> AdmissionAnswer | None:
-        """For the other endpoints: the denial for lack of access, or None if they can go on."""
+    async def find_denial(
+        self, admission: Admission, *, confirms_allow: bool = False
+    ) -> AdmissionAnswer | None:
+        """For the other endpoints: the denial for lack of access, or None if they can go on.
+
+        With `confirms_allow`, access that the cache shows is verified by a live read.
+        """
         request = admission.request
         snapshot = admission.dependencies.state.snapshot()
         if not is_write_in_namespace(request) or request.namespace not in snapshot.namespaces:
@@ -55,7 +61,7 @@ class WriteAccessCheck:
         if not find_environments_for_write_access(request.namespace, who, snapshot):
             return None
         admission = replace(admission, shared_reads=self._shared_reads)
-        access = await self._evaluate_access(admission, snapshot, confirms_allow=False)
+        access = await self._evaluate_access(admission, snapshot, confirms_allow=confirms_allow)
         if access.is_allowed or await self._find_approvable_deletion(admission):
             return None
         answer = await self._decider.build_answer(admission, access)
@@ -92,7 +98,8 @@ async def _classify_pure_deletion(admission: Admission) -> ProtectedRequest | No
     Any other update that counts as a deletion could also change what its reviewers never saw.
     """
     request = admission.request
-    is_scale = request.subresource == "scale" and is_scale_to_zero(request)
+    has_replicas = bool(get_mapping(request.old_object, "spec").get("replicas"))
+    is_scale = request.subresource == "scale" and has_replicas and is_scale_to_zero(request)
     if request.operation is not Operation.DELETE and not is_scale:
         return None
     change = parse_deletion(request)
