@@ -183,6 +183,8 @@ class Writer:
 
     def _has_created(self, step: UndoStep, written: JsonObject) -> bool:
         """Whether this undo, or the interrupted one that it finishes, has created the object."""
+        if StepCause.GETS_OWNER in step.causes:
+            return False
         if step.action is UndoAction.FINISH:
             return step.recreates and not self._journal.has_history_entry(get_uid(written))
         return bool(step.changes) and get_uid(written) != get_uid(step.live)

@@ -141,10 +141,8 @@ def _build_notes(
 
 
 def _is_missing_or_back(step: UndoStep) -> bool:
-    """Whether the object is still to be restored, or an earlier run has restored it."""
-    if step.action is UndoAction.NOTHING:
-        return bool(step.live) and all(deletion.undone for deletion in step.deletions)
-    return step.action in (UndoAction.RESTORE, UndoAction.FINISH)
+    """Whether the object is still to be restored, or exists again."""
+    return step.is_back or step.action in (UndoAction.RESTORE, UndoAction.FINISH)
 
 
 def add_namespaces_of_claims(context: Context, draft: Draft) -> Draft:

@@ -62,7 +62,8 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
             steps[index] = step.skip(StepCause.STILL_DELETING.of(selection.unfinished[step.place]))
-    steps = plan_links_to_owners(steps, draft.history.undone)
+    history = _cover_draft(context, draft)
+    steps = plan_links_to_owners(steps, history)
     steps = [excuse_autoscaled_replicas(context.cluster, step, steps) for step in steps]
     steps = [leave_default_to_successor(context.cluster, step, steps) for step in steps]
     steps = skip_dependents_of_failed_reads(steps)
@@ -71,7 +72,6 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     records = selection.records
     if selection.kind is not SelectionKind.DELETION:
         records = _select_undone_records(records, steps)
-    history = _cover_draft(context, draft)
     complete = frozenset(record.target.name for record in selection.records if _is_complete(record))
     return Plan(
         steps,

@@ -1,25 +1,38 @@
-"""Gives objects their owners back, if an earlier undo had to restore them without."""
+"""Gives objects their owners back, if they have returned before those.
 
-from collections.abc import Container, Sequence
+The history may not know of their return, since somebody on call may not write to it.
+"""
+
+from collections.abc import Sequence
 
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.history.entry import CREATE
 from countersign.kube.document import get_mapping, get_owner_uids, get_uid
 
 
-def plan_links_to_owners(steps: Sequence[UndoStep], undone: Container[str]) -> list[UndoStep]:
-    """`undone` has the names of the entries that earlier runs have undone."""
+def plan_links_to_owners(steps: Sequence[UndoStep], history: History) -> list[UndoStep]:
     returning = {get_uid(step.wanted) for step in steps if step.action is UndoAction.RESTORE}
     result = []
     for step in steps:
-        is_orphan = (
-            step.action is UndoAction.NOTHING and step.live and not get_owner_uids(step.live)
-        )
-        if is_orphan and step.deletions and step.deletions[-1].entry.name in undone:
+        if step.is_back and not get_owner_uids(step.live):
             deleted = get_mapping(step.deletions[-1].body, "object")
-            if returning & get_owner_uids(deleted):
+            if returning & get_owner_uids(deleted) and not _may_hold_newer_data(step, history):
                 linked = step.take(UndoAction.FINISH, StepCause.GETS_OWNER.of())
                 result.append(linked._replace(wanted=deleted))
                 continue
         result.append(step)
     return result
+
+
+def _may_hold_newer_data(step: UndoStep, history: History) -> bool:
+    """Whether it is a PVC or a cluster-scoped object that `undo` has not created.
+
+    With an owner, it would be deleted when that is.
+    """
+    if step.place.namespace and not step.is_claim:
+        return False
+    entries = history.list_entries(build_scope([step.place.effective_namespace]))
+    restored = {entry.uid for entry in entries if entry.operation == CREATE and entry.undo_run}
+    return get_uid(step.live) not in restored

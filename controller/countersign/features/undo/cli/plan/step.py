@@ -130,6 +130,13 @@ class UndoStep(NamedTuple):
         return not get_uid(self.live) or get_uid(self.wanted) != get_uid(self.live)
 
     @property
+    def is_back(self) -> bool:
+        """Whether the deleted object exists again, even if no run has marked it as undone yet."""
+        if not (self.action is UndoAction.NOTHING and self.live and self.deletions):
+            return False
+        return self.recreates or self.deletions[-1].undone
+
+    @property
     def causes(self) -> set[StepCause]:
         return {each.cause for each in (*self.notes, *self.obstacles)}
 
