@@ -495,6 +495,24 @@ async def test_events_from_kopf_update_the_cache_and_a_relist_catches_missed_eve
         await wait_until(lambda: ("DELETED", "gone") in told)
 
 
+@pytest.mark.parametrize("with_kopf", [False, True])
+async def test_spec_that_changes_without_a_new_resource_version_is_sent_once(api, world, with_kopf):
+    """That happens when the CRD gains or loses a field."""
+    path = informer.get_collection_path("agentidentities")
+    watches = Informer(api, JumpingClock(), stale_after=3, kopf_paths=[path] if with_kopf else [])
+    specs = []
+    watches.add_listener(path, lambda _, document: specs.append(document["spec"]))
+    world.create("agentidentities", "kiro", spec={})
+    stored = world.objects[build_api_path("agentidentities", "kiro")]
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: specs)
+        stored["spec"] = {"shared": True}
+        await wait_until(lambda: len(specs) > 1)
+        watches.handle_kopf_event(path, "MODIFIED", stored)
+        watches.handle_kopf_event(path, "MODIFIED", {**stored, "spec": {}})
+    assert specs == [{}, {"shared": True}, {}]
+
+
 async def test_watch_of_kopf_has_stopped_while_it_misses_changes(api, server, world, monkeypatch):
     clock = JumpingClock()
     watches = Informer(api, clock, stale_after=3000, kopf_paths=[NAMESPACES])

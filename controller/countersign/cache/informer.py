@@ -9,6 +9,11 @@ the latest. See the API concepts "Efficient detection of changes" and "Watch boo
 
 A watch has *stopped* if it has been silent, or has kept failing, for longer than `stale_after`. A
 failing watch lists its collection again, so it gets past an event that it cannot read.
+
+The API server hides the fields that a CRD lacks. So an upgrade or a rollback can change the spec of
+one of our custom resources without an event, and without a new resourceVersion. We therefore compare
+their specs too, and list the configuration kinds again after each watch. A change of their CRD ends
+that watch. ChangeRequests and Approvals are too many for that, and live reads always fetch them.
 """
 
 import asyncio
@@ -21,6 +26,7 @@ from traceback import format_tb
 from typing import Final, NamedTuple
 
 from countersign.api.names import API_ROOT
+from countersign.api.protected_kinds import CONFIG_KINDS
 from countersign.cache.store import ClusterCache
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, ApiError, Clock, GoneError, NotFoundError
@@ -32,6 +38,7 @@ from countersign.kube.document import (
     get_name,
     get_namespaced_name,
     get_string,
+    render_canonical_json,
 )
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
 from countersign.presentation.printable import sanitize_line
@@ -43,6 +50,7 @@ _MAX_BACKOFF: Final = 5.0
 _WATCHES_PER_STALE_PERIOD: Final = 3
 _MAX_TEXT_LENGTH: Final = 320  # of an error or a name in a report
 _ALWAYS_SERVED: Final = ("/api/v1/", API_ROOT)
+_CONFIG_PATHS: Final = frozenset(f"{API_ROOT}/{kind.resource}" for kind in CONFIG_KINDS)
 _EVENT_TYPES: Final = frozenset({"ADDED", "MODIFIED", "DELETED", "BOOKMARK"})
 
 Listener = Callable[[str, JsonObject], None]
@@ -84,6 +92,7 @@ class Informer:
         self._listeners: defaultdict[str, list[Listener]] = defaultdict(list)
         # The resourceVersion of each object, by `namespace/name`.
         self._object_versions: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        self._spec_hashes: defaultdict[str, dict[str, int]] = defaultdict(dict)
         self._updated_by_kopf: defaultdict[str, set[str]] = defaultdict(set)
         """Objects for which kopf sent an event after the last list began.
 
@@ -122,7 +131,7 @@ class Informer:
         version = parse_resource_version(get_string(document, "metadata", "resourceVersion"))
         self._kopf_versions[path] = max(version, self._kopf_versions[path])
         known = self._object_versions[path].get(key, "")
-        if version > parse_resource_version(known):
+        if version >= parse_resource_version(known) and self._has_changed(path, document):
             self._updated_by_kopf[path].add(key)
             self._notify_listeners(path, event, document)
 
@@ -280,9 +289,15 @@ class Informer:
             yield key
             if key in self._updated_by_kopf[path]:
                 continue
-            version = get_string(document, "metadata", "resourceVersion")
-            if version != self._object_versions[path].get(key):
+            if self._has_changed(path, document):
                 self._notify_listeners(path, "MODIFIED", document)
+
+    def _has_changed(self, path: str, document: JsonObject) -> bool:
+        key = get_namespaced_name(document)
+        version = get_string(document, "metadata", "resourceVersion")
+        if version != self._object_versions[path].get(key):
+            return True
+        return path.startswith(API_ROOT) and _hash_spec(document) != self._spec_hashes[path][key]
 
     async def _watch_collection(self, path: str) -> None:
         seconds = self._watch_seconds
@@ -318,6 +333,8 @@ class Informer:
                 # here.
                 self._versions[path] = version
                 del event, document  # Free the memory before the next event
+        if path in _CONFIG_PATHS:
+            del self._versions[path]
         if self._clock.monotonic() - begun < seconds / 2:
             raise MalformedObjectError("the API server ended a watch early without an error")
         self._record_api_server_response_time(path)
@@ -341,9 +358,12 @@ class Informer:
                 _call_listener(listener, event, {"metadata": metadata})
         if event == "DELETED":
             self._object_versions[path].pop(key, None)
+            self._spec_hashes[path].pop(key, None)
             self._unreadable.pop((path, key), None)
         else:
             self._object_versions[path][key] = get_string(document, "metadata", "resourceVersion")
+            if path.startswith(API_ROOT):
+                self._spec_hashes[path][key] = _hash_spec(document)
 
     def _record_api_server_response_time(self, path: str) -> None:
         self._last_contact[path] = self._clock.monotonic()
@@ -389,6 +409,10 @@ def _call_listener(listener: Listener, event: str, document: JsonObject) -> str:
         _log.error("a listener failed:\n%s", "".join(format_tb(error.__traceback__)))
         return repr(error)
     return ""
+
+
+def _hash_spec(document: JsonObject) -> int:
+    return hash(render_canonical_json(get_mapping(document, "spec")))
 
 
 def _shorten(text: str) -> str:
