@@ -215,6 +215,14 @@ def test_approving_twice_creates_only_one_approval():
     assert len(desk.written) == 1
 
 
+@pytest.mark.parametrize("outcome", ["Expired", "Rejected"])
+def test_approving_again_fails_if_the_request_has_ended_since(outcome):
+    desk = FakeReviewKubectl(build_change_request())
+    desk.set_status(PAYMENTS, outcome=outcome, message="It ended.", approvals=[{"reviewer": "bob"}])
+    assert approve(desk) == 1
+    assert "can no longer be approved" in desk.shown
+
+
 def test_approve_says_when_others_have_already_approved():
     desk = FakeReviewKubectl(build_change_request())
     desk.set_status(

@@ -114,18 +114,18 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         """
         request, me = parse_change_request_view(document), get_name(self.reviewer)
         name, outcome, message = request.name, request.outcome, request.message
+        if outcome not in (Outcome.PENDING, Outcome.APPROVED, *_FINAL_OUTCOMES[self.verdict]):
+            print_text(
+                self.terminal,
+                f"{name} can no longer be {self._verdict_in_past_tense}: its state is {request.state}. {message}",
+            )
+            return 1
         if self.verdict is ReviewerVerdict.APPROVE and me in request.approvers:
             self._print_signing_result([name], [request])
             return 0
         if outcome in _FINAL_OUTCOMES[self.verdict]:
             print_text(self.terminal, f"{name} no longer needs your review. {message}")
             return 0
-        if outcome not in (Outcome.PENDING, Outcome.APPROVED):
-            print_text(
-                self.terminal,
-                f"{name} can no longer be {self._verdict_in_past_tense}: its state is {request.state}. {message}",
-            )
-            return 1
         self._check_reviewer_can_sign(request)
         return _SignableRequest(request, render_verified_text_to_sign(document))
 
