@@ -11,6 +11,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from countersign.api.types import (
+    AgentWrites,
     ApprovalRules,
     GroupResource,
     Mode,
@@ -64,7 +65,7 @@ BASE = build_environment(
     use_within=HOUR,
 )
 BASE = replace(BASE, retain_volumes=RetainVolumes.ALWAYS, excluded_storage_classes=("local",))
-BASE = replace(BASE, record_deletions=RecordDeletions.ALWAYS)
+BASE = replace(BASE, record_deletions=RecordDeletions.ALWAYS, agent_writes=AgentWrites.ON_APPROVAL)
 
 
 def change_approval_rules(**changes):
@@ -94,6 +95,7 @@ WEAKER = [
     ({"keep_deleted": HOUR}, "for a shorter time"),
     ({"retain_volumes": RetainVolumes.ON_APPROVAL}, "no longer always retained"),
     ({"record_deletions": RecordDeletions.ON_APPROVAL}, "no longer always recorded"),
+    ({"agent_writes": None}, "agents write without approval"),
     ({"excluded_storage_classes": ("local", "fast")}, "fewer StorageClasses"),
     ({"cloud_accounts": ()}, "the cloud account payments/deployer"),
     ({"mode": Mode.AUDIT}, "changes to Audit mode"),

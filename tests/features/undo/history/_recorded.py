@@ -30,6 +30,10 @@ _GROUPS = {
 }
 
 
+def list_history_entries(harness):
+    return harness.world.list_objects("configmaps", namespace=STORE)
+
+
 class HistoryHarness:
     """A story with a second webhook replica, which records the history.
 

@@ -5,13 +5,9 @@ from dataclasses import replace
 import pytest
 
 from countersign.decision.request import Operation
-from tests.features.undo.history._recorded import STORE
+from tests.features.undo.history._recorded import list_history_entries
 from tests.support.objects import KIRO, build_user_info
 from tests.support.replicas import run_sync
-
-
-def list_history_entries(harness):
-    return harness.world.list_objects("configmaps", namespace=STORE)
 
 
 def scale(harness, replicas):

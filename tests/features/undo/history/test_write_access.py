@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.features.undo.history.test_denied_requests import list_history_entries
+from tests.features.undo.history._recorded import list_history_entries
 from tests.support.write_access import PRODUCTION, build_write, check_access, require_access
 
 
