@@ -8,10 +8,7 @@ from typing import Final
 from countersign.api.protected_kinds import NAMESPACES, must_count_losses
 from countersign.api.types import ChangeRequest, Losses, Target
 from countersign.cache.views import LiveReadQuery
-from countersign.decision.classify import (
-    Deletion,
-    ProtectedChange,
-)
+from countersign.decision.classify import Deletion, ProtectedChange
 from countersign.decision.response import AdmissionAnswer
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import (
@@ -22,9 +19,7 @@ from countersign.decision.verdict import (
 )
 from countersign.kube.errors import CannotDecideError, UnknownNamespaceError
 from countersign.webhook.admission import Admission
-from countersign.webhook.agent_rules import (
-    add_rule_name_to_logs,
-)
+from countersign.webhook.agent_rules import add_rule_name_to_logs
 from countersign.webhook.allows import answer_allow, deny_until_retained, wait_for_history
 from countersign.webhook.approvals import RecentApprovals
 from countersign.webhook.change_requests import ChangeRequestOpener
@@ -34,16 +29,8 @@ from countersign.webhook.denials import (
     deny_if_approval_is_impossible,
     deny_invalid_custom_resource,
 )
-from countersign.webhook.evaluate import (
-    ChangeEvaluator,
-    Evaluation,
-    ProtectedRequest,
-)
-from countersign.webhook.live_decision import (
-    CONTENDED,
-    build_live_query,
-    decide_live,
-)
+from countersign.webhook.evaluate import ChangeEvaluator, Evaluation, ProtectedRequest
+from countersign.webhook.live_decision import CONTENDED, build_live_query, decide_live
 
 _log = logging.getLogger(__name__)
 

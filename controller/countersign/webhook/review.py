@@ -40,31 +40,17 @@ from countersign.decision.classify import (
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.decision.verdict import (
-    AllowVerdict,
-    DenyVerdict,
-)
+from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.webhook.admission import LIVE_READ_TIMEOUT, Admission
-from countersign.webhook.agent_rules import (
-    AgentRuleEvaluator,
-    deny_by_unconditional_rule,
-)
+from countersign.webhook.agent_rules import AgentRuleEvaluator, deny_by_unconditional_rule
 from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.approvals import RecentApprovals, validate_approval
 from countersign.webhook.decider import ChangeDecider
-from countersign.webhook.denials import (
-    annotate_if_possible,
-    answer_after_error,
-)
+from countersign.webhook.denials import annotate_if_possible, answer_after_error
 from countersign.webhook.dependencies import WebhookDependencies
-from countersign.webhook.evaluate import (
-    ProtectedRequest,
-)
-from countersign.webhook.scale_down import (
-    classify_scale_down,
-    classify_scale_to_zero,
-)
+from countersign.webhook.evaluate import ProtectedRequest
+from countersign.webhook.scale_down import classify_scale_down, classify_scale_to_zero
 from countersign.webhook.write_access import WriteAccessCheck
 
 _log = logging.getLogger(__name__)
