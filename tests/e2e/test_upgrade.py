@@ -16,6 +16,7 @@ from tests.controlplane.objects import manifest
 from tests.controlplane.paths import ROOT
 from tests.e2e import _life, _versions
 from tests.e2e._versions import LEDGER, NEW, OLD, Plugin, store
+from tests.e2e._write_access import LACKS_ACCESS, write
 
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
 
@@ -56,6 +57,40 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
     finish(old, for_rollback)
     finish(old, newer)
     check_log(old, for_upgrade, for_rollback, newer)
+
+
+@pytest.mark.nightly(reason="another rollback, and two upgrades")
+@pytest.mark.timeout(900)
+def test_agent_writes_holds_again_after_the_documented_rollback(own, release, tmp_path):
+    old = Plugin(own, release / "controller", tmp_path / "old")
+    new = Plugin(own, ROOT / "controller", tmp_path / "new")
+    page = "docs/installation/upgrade.md"
+    protect = "protect shop --required 1 --agent-writes OnApproval --yes"
+    own.namespace(name="shop")
+
+    def switch(command, tree):
+        [_] = _life.run_documented_commands(own, "alice", page, only=command)
+        for process in chart.PROCESSES:
+            _versions.replace_process(own, process, tree)
+        _versions.wait_until_working(own, tree)
+
+    switch("helm upgrade", ROOT)
+    new.succeed("alice", protect)
+    request = write(own.api_as("kiro"), "shop").held()
+    own.wait_for(request, "Pending")
+    assert "can outlast the hour" in " ".join(old.show(request).split())
+    old.succeed("bob", f"approve {request}", answers=[("", "shop")])
+    write(own.api_as("kiro"), "shop").passed()
+
+    access_page = "docs/administration/approve-agent-access.md"
+    [_] = _life.run_documented_commands(own, "alice", access_page, section="Turn it off")
+    switch("helm rollback", release)
+    write(own.api_as("rogue"), "shop").passed()
+    own.delete_namespace("kiro", "shop").held()
+
+    switch("helm upgrade", ROOT)
+    new.succeed("alice", protect)
+    assert LACKS_ACCESS in write(own.api_as("rogue"), "shop").message
 
 
 def switch_version(cluster, command, tree, stored):
