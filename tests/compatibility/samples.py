@@ -20,8 +20,8 @@ from tests.controlplane.api import OURS, Json, path
 from tests.controlplane.apiproxy import ApiProxy
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import DEFAULT, build_crd, manifest, pod
-from tests.e2e import _life, _versions
+from tests.controlplane.objects import DEFAULT, build_crd, deployment, manifest, pod
+from tests.e2e import _life, _versions, _write_access
 from tests.e2e._recording import wait_until_recording
 
 PREFIX = "shop"
@@ -89,6 +89,37 @@ def store_request_for_pod_security(cluster: Cluster) -> None:
     change = {"metadata": {"labels": {label: "baseline"}}}
     request = cluster.patch("kiro", path("namespaces", namespace), change).held()
     cluster.wait_for(request, "Pending")
+
+
+def store_write_access(plugin: _versions.Plugin) -> None:
+    """Leaves an agent with approved write access, which it has used once."""
+    cluster = plugin.cluster
+    namespace = cluster.namespace(name=f"{PREFIX}-access")
+    plugin.succeed("alice", f"protect {namespace} --required 1 --agent-writes OnApproval --yes")
+    kiro = cluster.api_as("kiro")
+    _write_access.grant_access(cluster, kiro, namespace)
+    _write_access.write(kiro, namespace).passed()
+
+
+def store_request_with_a_used_pvc(cluster: Cluster) -> None:
+    """Leaves an approved deletion of a database that uses a PVC, but does not own it."""
+    api = cluster.api
+    namespace = cluster.namespace(name=f"{PREFIX}-database")
+    _versions.create_volume(cluster, namespace, None)
+    kind, group = "ScyllaCluster", "scylla.scylladb.com"
+    api.create(path("customresourcedefinitions"), build_crd(kind, group))
+    databases = f"/apis/{group}/v1/namespaces/{namespace}/scyllaclusters"
+    waiting.until(lambda: api.exists(databases), f"{databases} was to be served")
+    uid = api.create(databases, manifest(kind, "db", api=f"{group}/v1"))["metadata"]["uid"]
+    owner = {"apiVersion": f"{group}/v1", "kind": kind, "name": "db", "uid": uid}
+    mount = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+    workload = deployment("db", kind="StatefulSet", replicas=0)
+    workload["metadata"]["ownerReferences"] = [owner]
+    workload["spec"]["template"]["spec"]["volumes"] = [mount]
+    api.create(path("statefulsets", namespace=namespace), workload)
+    request = cluster.delete("rogue", f"{databases}/db").held()
+    cluster.approve(request)
+    cluster.wait_for(request, "Approved")
 
 
 def store_evictions(plugin: _versions.Plugin) -> None:
@@ -273,6 +304,8 @@ def record_samples(scratch: Path) -> None:
         store_deletion_by_a_person(plugin)
         store_work_of_a_shared_agent(cluster)
         store_request_for_pod_security(cluster)
+        store_write_access(plugin)
+        store_request_with_a_used_pvc(cluster)
         store_evictions(plugin)
         store_cluster_copies(cluster)
         store_incomplete_copies(cluster, tree)

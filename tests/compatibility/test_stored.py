@@ -18,8 +18,10 @@ import yaml
 from countersign.__main__ import main
 from countersign.api import v1alpha1
 from countersign.api.suspension import is_suspended, is_suspension_enforced
+from countersign.api.types import AgentWrites
 from countersign.cli.suspended_agents import parse_suspension
 from countersign.decision.votes import verify_approval_signature
+from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures import statement
 from tests.chart._validation import validate_documents
 from tests.chart.rendering import CHART, IMAGE, Chart
@@ -89,6 +91,32 @@ def test_shared_agent_and_the_dependents_of_its_request_are_read() -> None:
     assert v1alpha1.parse_agent_identity(objects["team"]).shared
     request = v1alpha1.parse_change_request(objects["delete-deployments-shop-shared-api-c93489a0"])
     assert request.losses.dependents is not None
+
+
+def test_write_access_is_read_with_its_environment_and_approval() -> None:
+    objects = {each["metadata"]["name"]: each for each in load_stored_objects("47a7c422")}
+    environment = v1alpha1.parse_environment(objects["shop-access"])
+    assert environment.agent_writes is AgentWrites.ON_APPROVAL
+    name = "create-namespaces-write-shop-access-shop-access-77ebc9e5"
+    target = v1alpha1.parse_change_request(objects[name]).target
+    assert (target.is_write_access, target.namespace) == (True, "shop-access")
+    assert v1alpha1.parse_approval(objects[f"{name}-bob"]).change_request == name
+
+
+def test_logged_write_with_access_is_shown_with_its_reviewer(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert main(["log", "show", str(STORED / "47a7c422/decisions.log")]) == 0
+    lines = capsys.readouterr().out.splitlines()
+    [write] = [line for line in lines if "with write access from bob" in line]
+    assert "CREATE configmaps shop-access/note-af16bb" in write
+
+
+def test_pvc_that_the_target_only_uses_is_read_as_one_that_may_survive() -> None:
+    objects = {each["metadata"]["name"]: each for each in load_stored_objects("47a7c422")}
+    request = parse_change_request_view(objects["delete-scyllaclusters-shop-database-db-c9f89ec8"])
+    [loss] = request.losses.items
+    assert (loss.name, loss.may_survive) == ("shop-database/data", True)
 
 
 @pytest.mark.parametrize("commit", SAMPLED)

@@ -28,6 +28,7 @@ EARLIER = (
     "772cfd4c",
     "78ced0c6",
     "47bd14f5",
+    "9926b485",
 )
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 

@@ -19,11 +19,17 @@ from tests.e2e._versions import LEDGER, NEW, OLD, Plugin, store
 from tests.e2e._write_access import LACKS_ACCESS, write
 
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
+LAST_WITHOUT_AGENT_WRITES = "9926b485"
 
 
 @pytest.fixture
-def release(tmp_path):
-    return released.unpack(released.LATEST, tmp_path / "release")
+def commit():
+    return released.LATEST
+
+
+@pytest.fixture
+def release(commit, tmp_path):
+    return released.unpack(commit, tmp_path / "release")
 
 
 @pytest.fixture
@@ -61,6 +67,7 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
 
 @pytest.mark.nightly(reason="another rollback, and two upgrades")
 @pytest.mark.timeout(900)
+@pytest.mark.parametrize("commit", [LAST_WITHOUT_AGENT_WRITES])
 def test_agent_writes_holds_again_after_the_documented_rollback(own, release, tmp_path):
     old = Plugin(own, release / "controller", tmp_path / "old")
     new = Plugin(own, ROOT / "controller", tmp_path / "new")
