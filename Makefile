@@ -72,10 +72,12 @@ help: ## Prints this list
 
 ##@ Change the code
 
-# The tests of a folder of the package are in the folder of tests with its name. Those of the chart and of the docs read all of either.
+# A file's tests are in the deepest folder of tests that matches its path. Those of the chart and of the docs read all of either.
 CHANGED = { git diff --name-only HEAD~1; git ls-files --others --exclude-standard; } | \
-	sed -nE 's,^(controller/countersign|tests)/([a-z_]+)/.*,tests/\2,p; s,^(charts|docs)/.*,tests/chart\ntests/docs,p' | \
-	sort -u | grep -v $(addprefix -e ,$(NOT_UNIT)) | while read -r folder; do ls $$folder/test_*.py 2>/dev/null; done
+	sed -nE 's,^(controller/countersign|tests)/(.+)/.*,tests/\2,p; s,^(charts|docs)/.*,tests/chart\ntests/docs,p' | \
+	grep -v $(addprefix -e ,$(NOT_UNIT)) | while read -r folder; do \
+		until find "$$folder" -name 'test_*.py' 2>/dev/null | grep -q .; do folder=$${folder%/*}; done; echo "$$folder"; \
+	done | grep -vx tests | sort -u
 
 quick: venv ## Runs lint, types, and the tests of the folders that you changed, usually within a minute
 	@$(RUN) ruff check --quiet && $(RUN) ruff format --check --quiet
