@@ -110,6 +110,8 @@ namespaceOwners: []
 deletionTriggers: []
 # Custom kinds that get none of Countersign's labels and annotations, as names of CRDs such as kafkas.kafka.strimzi.io. They stay protected, and are never own work.
 unlabelledKinds: []
+# Further finalizers that delete no data, such as example.com/cleanup. An agent needs approval to delete a custom resource that has any other. "*" exempts all.
+exemptFinalizers: []
 # The level of the diagnostic log on stderr.
 logLevel: info
 

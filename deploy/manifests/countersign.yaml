@@ -560,6 +560,12 @@ rules:
   - countersign-stand-in-agents-credentials
   - countersign-stand-in-agents-data
   - countersign-stand-in-agents-escalation
+  - countersign-stand-in-agents-finalizers-0
+  - countersign-stand-in-agents-finalizers-1
+  - countersign-stand-in-agents-finalizers-2
+  - countersign-stand-in-agents-finalizers-3
+  - countersign-stand-in-agents-finalizers-4
+  - countersign-stand-in-agents-finalizers-5
   - countersign-stand-in-agents-pods
   - countersign-stand-in-agents-scaling
   - countersign-stand-in-approvals
@@ -1023,7 +1029,7 @@ rules:
 - {apiGroups: [databases.spotahome.com], resources: [redisfailovers], verbs: [get, list]}
 - {apiGroups: [elasticsearch.k8s.elastic.co], resources: [elasticsearches], verbs: [get, list]}
 - {apiGroups: [helm.toolkit.fluxcd.io], resources: [helmreleases], verbs: [get, list]}
-- {apiGroups: [k8s.mariadb.com], resources: [mariadbs], verbs: [get, list]}
+- {apiGroups: [k8s.mariadb.com], resources: [databases, mariadbs], verbs: [get, list]}
 - {apiGroups: [k8ssandra.io], resources: [k8ssandraclusters], verbs: [get, list]}
 - {apiGroups: [kafka.strimzi.io], resources: [kafkanodepools, kafkas, kafkatopics], verbs: [get, list]}
 - {apiGroups: [kubeflow.org], resources: [profiles], verbs: [get, list]}
@@ -1047,6 +1053,8 @@ rules:
 - {apiGroups: [rabbitmq.com], resources: [queues, rabbitmqclusters], verbs: [get, list]}
 - {apiGroups: [redis.redis.opstreelabs.in], resources: [redis, redisclusters, redisreplications], verbs: [get, list]}
 - {apiGroups: [scylla.scylladb.com], resources: [scyllaclusters], verbs: [get, list]}
+# Its finalizers protect a VolumeSnapshot, and a change request needs a readable target.
+- {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [get]}
 ---
 # The plugin finds the history by this binding.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1439,6 +1447,8 @@ spec:
           value: "[]"
         - name: COUNTERSIGN_UNLABELLED_KINDS
           value: ""
+        - name: COUNTERSIGN_EXEMPT_FINALIZERS
+          value: ""
         - name: COUNTERSIGN_PROFILE
           value: "standard"
         - name: COUNTERSIGN_AUTHORIZER
@@ -1619,6 +1629,8 @@ spec:
         - name: COUNTERSIGN_DELETION_TRIGGERS
           value: "[]"
         - name: COUNTERSIGN_UNLABELLED_KINDS
+          value: ""
+        - name: COUNTERSIGN_EXEMPT_FINALIZERS
           value: ""
         - name: COUNTERSIGN_PROFILE
           value: "standard"

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.agent_rules.deletion_triggers import list_rules
+from countersign.agent_rules.finalizers import FINALIZER_RULE
 from countersign.agent_rules.owners import OWNER_RULE
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import GITOPS_KINDS, ObservedOwners
@@ -80,8 +81,12 @@ def list_custom_kinds(rule):
     ]
 
 
-# test_owners.py has the rule for new objects.
-RULES = [rule for rule in list_rules() if list_custom_kinds(rule) and rule is not OWNER_RULE]
+# test_owners.py has the rule for new objects, and test_finalizers.py that for finalizers.
+RULES = [
+    rule
+    for rule in list_rules()
+    if list_custom_kinds(rule) and rule not in (OWNER_RULE, FINALIZER_RULE)
+]
 
 
 @pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.name)

@@ -98,6 +98,7 @@ def test_rendered_env_vars_parse_into_the_process_settings(chart: Chart, process
         "staleAfter": "4s",
         "logLevel": "debug",
     }
+    values |= {"exemptFinalizers": ["example.com/cleanup", "*"]}
     values |= {"maxOpenRequests": 7, "unlabelledKinds": ["kafkas.kafka.strimzi.io", "as.b.c"]}
     values |= {"namespaceOwners": ["capsule.clastix.io/Tenant", "a.b/C"], "profile": "hardened"}
     settings = load_settings(
@@ -112,6 +113,7 @@ def test_rendered_env_vars_parse_into_the_process_settings(chart: Chart, process
     durations = (settings.request_ttl, settings.cool_off, settings.keep_ended, settings.stale_after)
     assert [int(duration.total_seconds()) for duration in durations] == [5, 2, 3, 4]
     assert settings.max_open_requests == 7
+    assert settings.exempt_finalizers == ("example.com/cleanup", "*")
     assert list(map(str, settings.unlabelled_kinds)) == ["kafkas.kafka.strimzi.io", "as.b.c"]
     assert settings.log_level == "debug"
     assert settings.profile is Profile.HARDENED

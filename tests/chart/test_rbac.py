@@ -137,7 +137,7 @@ def test_data_owners_role_may_read_the_known_custom_resources_that_own_data(char
     role = chart.find("ClusterRole", "countersign-data-owners")
     assert set(expand_role_grants(role)) == {
         (kind.group, kind.resource, verb, "") for kind in DATA_OWNERS for verb in ("get", "list")
-    }
+    } | {("snapshot.storage.k8s.io", "volumesnapshots", "get", "")}
     assert role["metadata"]["labels"][f"{GROUP}/aggregate-to-webhook"] == "true"
 
 
@@ -259,7 +259,14 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
         cloud_accounts=(DEPLOYER,),
     )
     site = ClusterConfig(
-        "uid", NAMESPACE, "", b"", mutating=True, profile=Profile.HARDENED, jail=True
+        "uid",
+        NAMESPACE,
+        "",
+        b"",
+        mutating=True,
+        profile=Profile.HARDENED,
+        jail=True,
+        custom_groups=("example.com",),
     )
     keys = ["kubernetes.io/metadata.name", *map(str, range(MAX_LABEL_SELECTORS + 1))]
     with_access = [

@@ -228,6 +228,7 @@ class LocalBackend:
             "COUNTERSIGN_API_CA_FILE": str(self.plane.ca_file),
             "COUNTERSIGN_TOKEN_FILE": str(self.token_file(process)),
             "COUNTERSIGN_NAMESPACE": NAMESPACE,
+            "COUNTERSIGN_EXEMPT_FINALIZERS": ",".join(values.get("exemptFinalizers", ())),
             "COUNTERSIGN_LISTEN": f"127.0.0.1:{port}",
             "COUNTERSIGN_REPLICA": f"{process}-{port}",
             # There is no load balancer here, so a process can exit without draining.

@@ -20,6 +20,11 @@ from tests.e2e._write_access import LACKS_ACCESS, write
 
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
 LAST_WITHOUT_AGENT_WRITES = "9926b485"
+LISTS_KNOWN_KIND = {
+    "protectFrom": "Agents",
+    "namespaces": {"selector": {"matchLabels": {"team": "schemas"}}},
+    "resources": [{"group": "k8s.mariadb.com", "resource": "databases"}],
+}
 
 
 @pytest.fixture
@@ -53,8 +58,14 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
     new = Plugin(own, ROOT / "controller", tmp_path / "new")
     for_upgrade = store(old, "first", disks)
     for_rollback = store(old, "second", disks)
+    environments = path("protectedenvironments")
+    own.api.create(environments, manifest("ProtectedEnvironment", "schemas", LISTS_KNOWN_KIND))
 
     switch_version(own, "helm upgrade", ROOT, for_rollback)
+    # A GitOps tool changes that environment, and creates it again.
+    own.api.patch(f"{environments}/schemas", {"spec": {"keepDeleted": "8d"}})
+    own.api.delete(f"{environments}/schemas")
+    own.api.create(environments, manifest("ProtectedEnvironment", "schemas", LISTS_KNOWN_KIND))
     finish(new, for_upgrade)
     newer = store(new, "third", disks)
     check_log(new, for_upgrade, newer)

@@ -147,7 +147,10 @@ def populate_namespace(story: WebhookScenario, space: str, creator: str = "") ->
     )
     story.world.create("persistentvolumeclaims", "data", namespace=space, spec={}, **notes)
     story.world.create("deployments", "web", namespace=space, spec={"replicas": 2}, **notes)
-    story.world.create("things", "thing", namespace=space, spec={"size": 1.50})
+    finalizers = ["orphan", "finalizer.keda.sh" if creator else "example.com/delete-instance"]
+    story.world.create(
+        "things", "thing", namespace=space, spec={"size": 1.50}, finalizers=finalizers
+    )
     if story.world.get("persistentvolumes", f"volume-of-{space}") is None:
         story.world.create(
             "persistentvolumes",

@@ -66,6 +66,12 @@ def _is_created_by(user: UserInfo, document: Json) -> bool:
     )
 
 
+def _has_protecting_finalizer(document: Json) -> bool:
+    metadata = document["metadata"]
+    names = set(metadata.get("finalizers", ())) - {"orphan", "finalizer.keda.sh"}
+    return bool(names) and "deletionTimestamp" not in metadata
+
+
 def _enforce(environments: list[Json]) -> list[Json]:
     """Returns the environments for a change that needs approval even in Audit mode."""
     return [
@@ -243,6 +249,8 @@ class Oracle:
                     if each["spec"].get("protect") != "Data" and not who.is_machine
                 ]
                 return self._filter_covering(whole, request.namespace)
+            case _ if who.is_agent and _has_protecting_finalizer(old):
+                return self._filter_covering(environments, request.namespace)
             case plural:
                 listing = [
                     each

@@ -40,6 +40,7 @@ FAULTS = (
     InjectedBug("an approved change is allowed during a lockdown", DECIDE,
             "if lockdown := get_active_lockdown(facts.snapshot):",
             "if False:"),
+    InjectedBug("a finalizer protects nothing", "decision/coverage.py", "bool(deletion.finalizers)", "False"),
     InjectedBug("break-glass allows agents", DECIDE,
             "    if isinstance(facts.who, Human) and is_break_glass_active(",
             "    if is_break_glass_active("),

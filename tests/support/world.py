@@ -83,8 +83,8 @@ class InMemoryCluster:
     # ── direct access by resource plural, which bypasses the webhook ──
 
     def create(self, plural: str, name: str, *, namespace: str = "", **parts: Any) -> Json:
-        """`parts` are the object's top-level fields, except that labels and annotations go into its
-        metadata.
+        """`parts` are the object's top-level fields, except that labels, annotations and finalizers
+        go into its metadata.
 
         Raises ConflictError.
         """
@@ -92,6 +92,8 @@ class InMemoryCluster:
         if path in self.objects:
             raise ConflictError(409, f'{plural} "{name}" already exists', "AlreadyExists")
         marks = {mark: dict(parts.pop(mark)) for mark in ("labels", "annotations") if mark in parts}
+        if "finalizers" in parts:
+            marks["finalizers"] = parts.pop("finalizers")
         if plural == "namespaces":
             parts = {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}, **parts}
         return self.put(

@@ -150,6 +150,8 @@ spec:
           value: {{ $root.Values.deletionTriggers | default list | toJson | quote }}
         - name: COUNTERSIGN_UNLABELLED_KINDS
           value: {{ $root.Values.unlabelledKinds | default list | join "," | quote }}
+        - name: COUNTERSIGN_EXEMPT_FINALIZERS
+          value: {{ $root.Values.exemptFinalizers | default list | join "," | quote }}
         - name: COUNTERSIGN_PROFILE
           value: {{ $root.Values.profile | quote }}
         - name: COUNTERSIGN_AUTHORIZER

@@ -102,6 +102,9 @@ metadata:
     {{- include "countersign.labels" . | nindent 4 }}
   annotations:
     kube-countersign.dev/history: {{ ternary "off" "on" (eq (toString (.Values.history).enabled) "false") | quote }}
+    {{- with .Values.exemptFinalizers }}
+    kube-countersign.dev/exempt-finalizers: {{ join " " . | quote }}
+    {{- end }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: countersign-history}
 subjects:
 - {kind: ServiceAccount, name: countersign-operator, namespace: {{ .Release.Namespace }}}

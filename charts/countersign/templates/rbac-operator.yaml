@@ -139,6 +139,9 @@ rules:
   - countersign-stand-in-agents-credentials
   - countersign-stand-in-agents-data
   - countersign-stand-in-agents-escalation
+  {{- range $shard := until 6 }}
+  - countersign-stand-in-agents-finalizers-{{ $shard }}
+  {{- end }}
   - countersign-stand-in-agents-pods
   - countersign-stand-in-agents-scaling
   - countersign-stand-in-approvals

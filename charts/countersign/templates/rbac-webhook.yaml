@@ -148,7 +148,7 @@ rules:
 - {apiGroups: [databases.spotahome.com], resources: [redisfailovers], verbs: [get, list]}
 - {apiGroups: [elasticsearch.k8s.elastic.co], resources: [elasticsearches], verbs: [get, list]}
 - {apiGroups: [helm.toolkit.fluxcd.io], resources: [helmreleases], verbs: [get, list]}
-- {apiGroups: [k8s.mariadb.com], resources: [mariadbs], verbs: [get, list]}
+- {apiGroups: [k8s.mariadb.com], resources: [databases, mariadbs], verbs: [get, list]}
 - {apiGroups: [k8ssandra.io], resources: [k8ssandraclusters], verbs: [get, list]}
 - {apiGroups: [kafka.strimzi.io], resources: [kafkanodepools, kafkas, kafkatopics], verbs: [get, list]}
 - {apiGroups: [kubeflow.org], resources: [profiles], verbs: [get, list]}
@@ -172,6 +172,8 @@ rules:
 - {apiGroups: [rabbitmq.com], resources: [queues, rabbitmqclusters], verbs: [get, list]}
 - {apiGroups: [redis.redis.opstreelabs.in], resources: [redis, redisclusters, redisreplications], verbs: [get, list]}
 - {apiGroups: [scylla.scylladb.com], resources: [scyllaclusters], verbs: [get, list]}
+# Its finalizers protect a VolumeSnapshot, and a change request needs a readable target.
+- {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [get]}
 ---
 # The operator reads them too: it has to see that the target is gone.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,8 +1,8 @@
 """What an agent may not do besides deleting, such as using a privileged ServiceAccount.
 
 Start with `rule.py`, which defines an `AgentRule`, and then read the table of rules in `table.py`.
-`owners.py` and `deletion_triggers.py` each add one rule, and `list_rules` in the latter returns all
-of them. The rules are used twice:
+`owners.py`, `finalizers.py` and `deletion_triggers.py` each add one rule, and `list_rules` in the
+last returns all of them. The rules are used twice:
 
 1. The operator compiles them with `match_conditions.py` into webhook entries, so that the API
    server sends only the requests that match a rule. Where the webhook cannot be called, they become

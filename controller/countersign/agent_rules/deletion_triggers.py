@@ -6,6 +6,7 @@ webhook then reads the values (webhook/deletion_triggers.py).
 
 from collections.abc import Sequence
 
+from countersign.agent_rules.finalizers import FINALIZER_RULE
 from countersign.agent_rules.owners import OWNER_RULE
 from countersign.agent_rules.rule import AgentRule, RuleFilterInputs, RuleLookup
 from countersign.agent_rules.table import LABELLED_KINDS, RULES
@@ -34,7 +35,7 @@ def list_rules(extra_triggers: Sequence[DeletionTrigger] = ()) -> tuple[AgentRul
         _render_may_hold_data,
         lookup=RuleLookup.TRIGGERED_DELETION,
     )
-    return (*RULES, OWNER_RULE, rule)
+    return (*RULES, OWNER_RULE, FINALIZER_RULE, rule)
 
 
 def _changes_key(table: Sequence[DeletionTrigger], member: Member) -> CelTerm:

@@ -68,8 +68,8 @@ GRANTABLE: Final = (
     ),
     Grantable(
         resources=("volumesnapshots.snapshot.storage.k8s.io",),
-        reason="An owner can delete a VolumeSnapshot, as the agent itself can, unless an environment lists that kind. The grant is then privileged.",
-        limit="Deleting unprotected kinds",
+        reason="The account can delete a VolumeSnapshot, like any custom resource that only a finalizer protects. If an environment lists the kind, the grant is privileged.",
+        limit="RBAC cannot see finalizers",
     ),
     Grantable(
         policies=("countersign-hardened-emptying", "countersign-suspended"),

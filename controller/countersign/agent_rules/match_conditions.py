@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from countersign.agent_rules.deletion_triggers import list_rules
+from countersign.agent_rules.finalizers import FINALIZER_RULE
 from countersign.agent_rules.rule import AgentRule, RuleFilterInputs
 from countersign.agent_rules.table import DATA, LABELLED_KINDS, PROTECTED_KINDS, RULES, STATUSES
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
@@ -26,7 +27,7 @@ from countersign.api.types import (
     ProtectedEnvironment,
     ProtectFrom,
 )
-from countersign.kube.cel import quote_string_list
+from countersign.kube.cel import FALSE, quote_string_list
 from countersign.kube.document import Json
 from countersign.kube.terms import ALWAYS, NAMESPACE
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
@@ -50,6 +51,7 @@ from countersign.policies.webhooks.destructive_requests import (
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
+from countersign.policies.webhooks.finalizers import build_custom_group_rules, match_evading_update
 from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
     NamespacedName,
@@ -137,6 +139,7 @@ def compile_agent_rules_to_admission_config(
             policies += _build_fallback_admission_policy(
                 cluster_config, name, policy_rules, selectors, agent_shards, policy_inputs
             )
+    entries += _build_finalizer_entries(cluster_config, agent_shards)
     return CompiledAgentRules([*entries, *cloud_entries], policies)
 
 
@@ -174,6 +177,24 @@ def _build_exec_entry(
     if cluster_config.older_webhooks:
         return entry  # Pods without the agent rules' endpoint evaluate `exec` at the default path.
     return entry | _build_webhook_client_config(cluster_config)
+
+
+def _build_finalizer_entries(
+    cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
+) -> Iterator[Json]:
+    """The rule `CustomFinalizer` has its own entries, so that its wildcard widens no other rule."""
+    rules = build_custom_group_rules(cluster_config, "UPDATE")
+    if not rules or cluster_config.is_enforced_cel == FALSE or cluster_config.older_webhooks:
+        return
+    evades = match_evading_update(cluster_config.exempt_finalizers)
+    condition = build_named_match_condition(
+        "evades-a-finalizer", f"{evades.cel} && {cluster_config.is_enforced_cel}"
+    )
+    for index, shard in enumerate(agent_shards):
+        entry = build_webhook_entry(
+            cluster_config, f"agents-finalizers-{index}", (), [*match_agents([shard]), condition]
+        )
+        yield entry | _build_webhook_client_config(cluster_config) | {"rules": rules}
 
 
 def _narrow_exec_rules_for_policy(exec_rules: _RulesWithOperations) -> _RulesWithOperations:
@@ -302,7 +323,7 @@ def _assign_agent_rules_to_webhooks(
         name: [] for name in (_DATA_ENTRY, _ESCALATION_ENTRY, _CREDENTIALS_ENTRY, _PODS_ENTRY)
     }
     for rule in list_rules(cluster_config.deletion_triggers):
-        if rule.cloud and not has_cloud_accounts:
+        if rule is FINALIZER_RULE or (rule.cloud and not has_cloud_accounts):
             continue
         if rule.only_unrecorded_secrets and not cluster_config.history_omits_secrets:
             continue
@@ -529,4 +550,10 @@ def _render_operation_match_cel(
         if alike != other_operations:
             tests.append(f"{field} in {quote_string_list(sorted(values))}")
         other_operations = alike
+    # Each field matches, but not their combination: MariaDB and CloudNativePG both have `databases`.
+    if other_operations:
+        excluded = quote_string_list(
+            sorted({f"{ask.group}/{ask.resource}" for ask in other_operations})
+        )
+        tests.append(f'!(request.resource.group + "/" + kind in {excluded})')
     return " && ".join(tests) or ALWAYS.cel

@@ -63,6 +63,7 @@ _KNOWN_OWNERS: Final = (
     _define_kind_that_owns_data("innodbclusters.mysql.oracle.com", "MySQL cluster"),
     _define_kind_that_owns_data("vitessclusters.planetscale.com", "Vitess cluster"),
     _define_kind_that_owns_data("mariadbs.k8s.mariadb.com", "MariaDB"),
+    _define_kind_that_owns_data("databases.k8s.mariadb.com", "MariaDB database"),
     _define_kind_that_owns_data("tidbclusters.pingcap.com", "TiDB cluster"),
     _define_kind_that_owns_data("clusters.core.pingcap.com", "TiDB cluster"),
     _define_kind_that_owns_data("perconaservermongodbs.psmdb.percona.com", "MongoDB cluster"),

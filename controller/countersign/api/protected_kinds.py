@@ -179,8 +179,11 @@ def must_count_losses(target: Target) -> bool:
 
 
 def may_have_operator(kind: GroupResource) -> bool:
-    """Whether it is a custom resource, whose operator may delete the PVCs of its workloads."""
-    return kind.group not in BUILT_IN_GROUPS and kind not in CONFIG_KINDS
+    """Whether it is a custom resource, whose operator may delete the PVCs of its workloads.
+
+    Gateways and routes have no such operator.
+    """
+    return kind.group not in BUILT_IN_GROUPS and kind not in CONFIG_KINDS | RUNNING_KINDS
 
 
 def may_have_dependents(target: Target) -> bool:

@@ -109,7 +109,9 @@ def create_operator_context(
         watches=watches,
         state=WatchedState(
             watches,
-            ClusterCache(settings.cluster_name, settings.page, settings.namespace),
+            ClusterCache(
+                settings.cluster_name, settings.page, settings.namespace, settings.exempt_finalizers
+            ),
             whole=True,
         ),
         log=StreamDecisionLog(
@@ -353,6 +355,7 @@ def _build_admission_config_compiler(
         unkept_secrets=not settings.history_secrets,
         deletion_triggers=settings.deletion_triggers,
         unlabelled_kinds=settings.unlabelled_kinds,
+        exempt_finalizers=settings.exempt_finalizers,
         observed=get_observed_owners,
         privileged_accounts=privileged_accounts.get_current_privileged_accounts,
     )

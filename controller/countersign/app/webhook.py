@@ -51,7 +51,10 @@ def build_webhook(settings: Settings) -> WebhookComponents:
     api = build_api_client(settings, "webhook")
     watches = Informer(api, clock, stale_after=settings.stale_after.total_seconds())
     state = WatchedState(
-        watches, ClusterCache(settings.cluster_name, settings.page, settings.namespace)
+        watches,
+        ClusterCache(
+            settings.cluster_name, settings.page, settings.namespace, settings.exempt_finalizers
+        ),
     )
     metrics = PrometheusMetrics(version=VERSION)
     metrics.register_gauge(

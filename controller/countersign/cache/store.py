@@ -73,8 +73,13 @@ class ClusterCache:
     """
 
     def __init__(
-        self, cluster_name: str, web_ui: WebUiConfig | None = None, own_namespace: str = ""
+        self,
+        cluster_name: str,
+        web_ui: WebUiConfig | None = None,
+        own_namespace: str = "",
+        exempt_finalizers: tuple[str, ...] = (),
     ) -> None:
+        self._exempt_finalizers = exempt_finalizers
         self._own_namespace = own_namespace
         self._cluster_name = cluster_name
         self._web_ui = web_ui
@@ -135,6 +140,7 @@ class ClusterCache:
                 namespaces=self._objects["namespaces"],
                 web_ui=self._web_ui,
                 own_namespace=self._own_namespace,
+                exempt_finalizers=self._exempt_finalizers,
             )
         return self._snapshot
 

@@ -284,6 +284,8 @@ class Settings(BaseSettings):
     """Further labels and annotations that make a tool delete or spare an object, as JSON."""
     unlabelled_kinds: Annotated[tuple[GroupResource, ...], PlainValidator(_parse_custom_kinds)] = ()
     """The custom kinds that get none of our labels and annotations, as names of CRDs."""
+    exempt_finalizers: Annotated[tuple[str, ...], PlainValidator(_parse_comma_separated)] = ()
+    """Further finalizers that do not protect a custom resource. `*` stands for all."""
     profile: Annotated[Profile, PlainValidator(_parse_profile)] = Profile.STANDARD
     authorizer: _Switch = False
     """Whether the webhook answers the API server's SubjectAccessReviews."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
+from countersign.api.finalizers import describe_finalizers
 from countersign.api.names import GROUP, PERSON_PREFIX
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS, RUNNING_KINDS
 from countersign.api.types import ChangeRequest, Mode
@@ -87,7 +88,9 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
 
 
 def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
-    """Says which creator or object keeps the target from being own work; "" if none is known."""
+    """Says what keeps the target from being own work; "" if nothing is known."""
+    if deletion.finalizers:
+        return f"Its controller may delete data elsewhere ({describe_finalizers(deletion.finalizers)})."
     if deletion.kind != NAMESPACES and deletion.kind not in CREATOR_TRACKED_KINDS:
         return ""
     creator = get_creator_of_target(deletion)

@@ -65,6 +65,11 @@ class Deletion:
     environments apply as to a deletion that removes no PVCs. An approval of this act does not cover
     a deletion.
     """
+    finalizers: tuple[str, ...] = ()
+    """The finalizers that protect the target from this requester.
+
+    `add_protecting_finalizers` sets them after the classification (decision/coverage.py).
+    """
 
     @property
     def kind(self) -> GroupResource:

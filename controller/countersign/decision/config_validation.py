@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.api.data_owners import GITOPS_KINDS
+from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.protected_kinds import DATA_KINDS
 from countersign.api.types import (
@@ -217,9 +217,8 @@ def _validate_exceptions(exceptions: Sequence[Subject], snapshot: Snapshot) -> I
 def _validate_resources(environment: ProtectedEnvironment) -> Iterator[str]:
     """Yields the errors in `spec.resources`."""
     for kind in environment.resources:
-        # Flux and Argo CD kinds are protected anyway, but may be listed, because existing
-        # ProtectedEnvironments list them.
-        if kind in DATA_KINDS - GITOPS_KINDS or kind.group == GROUP:
+        # A third-party kind may always be listed, since any release may begin to protect it.
+        if kind in DATA_KINDS - DATA_OWNERS.keys() or kind.group == GROUP:
             yield f"spec.resources names {kind}, which is already protected. Remove it from the list."
     if environment.protect_from is ProtectFrom.EVERYONE and _PODS in environment.resources:
         yield "spec.resources names pods under protectFrom: Everyone. Kubelets could then never finish deleting a pod. Remove pods from the list, or set protectFrom: People."

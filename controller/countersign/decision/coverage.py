@@ -4,10 +4,11 @@ There are two steps. A `find_environments_…` function finds the environments t
 `select_applicable_environments` then keeps those that require approval from this requester.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from countersign.api.cloud import CloudAccount
+from countersign.api.finalizers import list_protecting_finalizers
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
 from countersign.api.protected_kinds import (
     CRDS,
@@ -28,7 +29,7 @@ from countersign.api.types import (
 )
 from countersign.decision.classify import Deletion, NamespaceRelabel
 from countersign.decision.identify import Actor, Agent, Human, Machine, subject_matches_user_exactly
-from countersign.decision.request import UserInfo
+from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import UnknownNamespaceError
 
@@ -41,6 +42,17 @@ class ApplicableEnvironments:
     """The environments that require approval for the change."""
     excepted: Environments
     """The environments that would require approval too, but list the requester in `except`."""
+
+
+def add_protecting_finalizers(
+    deletion: Deletion, request: Request, who: Actor, snapshot: Snapshot
+) -> Deletion:
+    """A finalizer protects a custom resource only from agents."""
+    if not isinstance(who, Agent):
+        return deletion
+    exempt = snapshot.exempt_finalizers
+    finalizers = list_protecting_finalizers(deletion.kind, request.old_object, exempt)
+    return replace(deletion, finalizers=finalizers)
 
 
 def find_environments_for_deletion(
@@ -70,7 +82,11 @@ def find_environments_for_deletion(
     deleted_kinds = {kind}
     if losses is not None:
         deleted_kinds.update(workload.kind for workload in losses.workloads)
-    destroys_data = not deleted_kinds.isdisjoint(DATA_KINDS) or _may_destroy_volumes(losses)
+    destroys_data = (
+        bool(deletion.finalizers)
+        or not deleted_kinds.isdisjoint(DATA_KINDS)
+        or _may_destroy_volumes(losses)
+    )
     stops_workloads = not deleted_kinds.isdisjoint(RUNNING_KINDS)
     if kind in SHARED_INFRASTRUCTURE_KINDS and isinstance(who, Agent):
         stops_workloads = True  # Workloads may depend on a node, or on a class like StorageClass.

@@ -118,6 +118,8 @@ class OwnWorkCheck:
 
     def passes_in(self, environment: ProtectedEnvironment) -> bool:
         """Whether all that the deletion would take from the environment is the requester's own."""
+        if self.deletion.finalizers:
+            return False  # Its operator may have adopted existing data by name.
         losses = self.losses
         if losses and not all(self._may_be_own(each, environment) for each in losses.workloads):
             return False

@@ -89,6 +89,8 @@ class Snapshot:
     """None if the web UI is turned off."""
     own_namespace: str = ""
     """The namespace in which Countersign runs."""
+    exempt_finalizers: tuple[str, ...] = ()
+    """The finalizers that administrators have declared harmless (api/finalizers.py)."""
     directory: ActorDirectory = field(init=False, repr=False, compare=False)
     """Finds the AgentIdentities and the Reviewer of a user."""
     covering: EnvironmentIndex = field(init=False, repr=False, compare=False)

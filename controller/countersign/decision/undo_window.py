@@ -27,6 +27,7 @@ UNRETAINABLE_KINDS: Final = GITOPS_KINDS | frozenset(
     for group, resources in {
         "ceph.rook.io": ("cephblockpools", "cephclusters", "cephfilesystems", "cephobjectstores"),
         "cluster.x-k8s.io": ("clusters",),
+        "k8s.mariadb.com": ("databases",),
         "kafka.strimzi.io": ("kafkatopics",),
         "longhorn.io": ("volumes",),
         "management.cattle.io": ("clusters",),

@@ -130,6 +130,12 @@ class ClusterConfig:
     """The rows that administrators have added to api/deletion_triggers.py."""
     unlabelled_kinds: tuple[GroupResource, ...] = ()
     """The custom kinds that get none of our labels and annotations."""
+    custom_groups: tuple[str, ...] = ()
+    """The API groups of the cluster's custom resources."""
+    exempt_finalizers: tuple[str, ...] = ()
+    """The finalizers that administrators have declared harmless (api/finalizers.py)."""
+    is_enforced_cel: str = TRUE
+    """CEL: whether an environment in Enforce mode covers the request's object."""
 
     @property
     def operator_username(self) -> str:

@@ -5,6 +5,7 @@ import logging
 from dataclasses import replace
 from typing import assert_never
 
+from countersign.api.finalizers import describe_finalizers
 from countersign.api.protected_kinds import KINDS, NAMESPACES
 from countersign.api.types import NOT_A_DELETION, ChangeRequest, Losses
 from countersign.decision import denial
@@ -29,7 +30,7 @@ from countersign.decision.verdict import (
     Unapproved,
 )
 from countersign.kube.document import get_uid
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 from countersign.webhook.admission import API_CALL_TIMEOUT, Admission
 from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.change_requests import ChangeRequestOpener, count_required_approvals
@@ -132,9 +133,22 @@ async def _open_change_request(
             return deny(denial.deny_too_many_open_change_requests(context, limit))
 
     # 2. Read what reviewers must know about the target.
-    exists, losses = await asyncio.gather(
-        _does_target_exist(admission, facts), count_losses(admission, facts)
-    )
+    try:
+        exists, losses = await asyncio.gather(
+            _does_target_exist(admission, facts), count_losses(admission, facts)
+        )
+    except ForbiddenKindError as error:
+        if not (isinstance(facts.change, Deletion) and facts.change.finalizers):
+            raise
+        # Nobody has listed this kind, so a missing permission is usual, and no outage.
+        answer = denial.deny_forbidden(
+            context,
+            f"This requires approval because of its {describe_finalizers(facts.change.finalizers)}, but no change request can be opened. {error} "
+            "If a finalizer deletes no data, they can instead add it to the Helm value exemptFinalizers. Tell the person you work for.",
+        )
+        return annotate_answer(
+            request, facts.snapshot, DenyVerdict(answer.reason, verdict.environments), answer
+        )
     if not exists:
         return deny(denial.deny_missing_target(context))
 

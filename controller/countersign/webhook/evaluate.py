@@ -38,7 +38,7 @@ from countersign.decision.config_validation import (
     validate_environment,
     validate_reviewer,
 )
-from countersign.decision.coverage import ApplicableEnvironments
+from countersign.decision.coverage import ApplicableEnvironments, add_protecting_finalizers
 from countersign.decision.decide import (
     DecisionFacts,
     decide_admission,
@@ -219,6 +219,7 @@ class ChangeEvaluator:
         if change.target.is_write_access:
             change = build_write_access(request, snapshot)
         elif isinstance(change, Deletion):
+            change = add_protecting_finalizers(change, request, who, snapshot)
             change = bind_workload_deletion(change, request, who.key, snapshot, now)
             if change.scale_to_zero is not None:
                 # What a deletion would take along has no bearing on which environments apply.

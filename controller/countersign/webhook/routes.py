@@ -6,7 +6,7 @@ limit gets a 4xx with a short explanation, and a failed decision gets an Admissi
 lets labelling and revocations fail open.
 
 http/review_route.py has the checks that run before these functions. Features add /history,
-/deletions and /authorize.
+three routes for recorded deletions, and /authorize.
 """
 
 import logging

@@ -236,7 +236,7 @@ class TestApplyingThePlan:
         assert (story.world.get("protectedenvironments", "default") or {})["spec"][
             "registration"
         ] == "Closed"
-        [(identities, environments, _, bundle, agents_only)] = operator.writers.applied
+        [(identities, environments, _, bundle, agents_only, _)] = operator.writers.applied
         assert (len(identities), len(environments), bundle, agents_only) == (1, 1, b"BUNDLE", [])
         assert [
             ([each.meta.name for each in identities], bundle)
@@ -251,7 +251,7 @@ class TestApplyingThePlan:
         story.add_namespace("bots", labels={"kube-countersign.dev/accounts": "agents"})
         story.add_namespace("other", labels={"kube-countersign.dev/accounts": "people"})
         operator.reconcile_once(operator.protection)
-        assert operator.writers.applied[-1][-1] == ["bots"]
+        assert operator.writers.applied[-1][-2] == ["bots"]
 
     def test_metric_reports_environments_with_too_few_reviewers(self, story, operator):
         story.add_environment("many", approvals={"required": 9})
@@ -377,7 +377,7 @@ class TestApplyingThePlan:
         story.add_namespace("new")
         with pytest.raises(ApiError, match=f"no {broken}"):
             operator.reconcile_once(operator.protection)
-        assert [bundle for *_, bundle, _ in operator.writers.applied] == [b"BUNDLE"] * 2
+        assert [bundle for *_, bundle, _, _ in operator.writers.applied] == [b"BUNDLE"] * 2
         assert LABEL_PROTECTED in self.get_namespace_labels(story, "new")
 
     def test_webhook_configuration_is_written_even_with_an_empty_ca_bundle(self, operator):
@@ -386,7 +386,7 @@ class TestApplyingThePlan:
         """
         operator.writers.bundle = b""
         operator.reconcile_once(operator.protection)
-        assert [bundle for *_, bundle, _ in operator.writers.applied] == [b""]
+        assert [bundle for *_, bundle, _, _ in operator.writers.applied] == [b""]
 
     def test_one_failed_write_is_raised_but_does_not_block_the_other_writes(self, story, operator):
         story.update_spec("protectedenvironments", "default", protectFrom="People")

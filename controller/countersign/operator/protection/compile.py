@@ -14,8 +14,10 @@ from functools import partial
 from typing import Final
 
 from countersign.agent_rules.match_conditions import compile_agent_rules_to_admission_config
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import NAMESPACE_OWNER_KINDS, ObservedOwners
 from countersign.api.deletion_triggers import DeletionTrigger
+from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.types import (
     AgentIdentity,
     GroupResource,
@@ -24,7 +26,8 @@ from countersign.api.types import (
     Reviewer,
 )
 from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import get_list, get_string
+from countersign.kube.cel import TRUE
+from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.label_policy import LabelPolicyWriter
 from countersign.operator.protection.versions import (
@@ -123,6 +126,7 @@ class AdmissionCompiler:
         unkept_secrets: bool = False,
         deletion_triggers: tuple[DeletionTrigger, ...] = (),
         unlabelled_kinds: tuple[GroupResource, ...] = (),
+        exempt_finalizers: tuple[str, ...] = (),
         observed: Callable[[], ObservedOwners] = ObservedOwners,
     ) -> None:
         self._api = api
@@ -138,6 +142,9 @@ class AdmissionCompiler:
         self._unkept_secrets = unkept_secrets
         self._deletion_triggers = deletion_triggers
         self._unlabelled_kinds = unlabelled_kinds
+        self._exempt_finalizers = exempt_finalizers
+        # No group is ever removed, because an API server that has just started may omit some.
+        self._api_groups: set[str] = set()
         self._observed = observed
         self._older_selectors = True  # until the stored webhook configuration shows otherwise
         self._label_policy = LabelPolicyWriter(writer, clock)
@@ -154,6 +161,7 @@ class AdmissionCompiler:
         reviewers: Sequence[Reviewer],
         ca_bundle: bytes,
         agent_only_namespaces: Collection[str] = (),
+        is_enforced_cel: str = TRUE,
     ) -> tuple[str, ...]:
         """Compiles and applies all admission objects.
 
@@ -165,9 +173,11 @@ class AdmissionCompiler:
         owner = await self._writer.fetch_owner_cluster_role_uid()
         if not owner:
             return ()
+        served = get_list(await self._api.get("/apis"), "groups")
+        self._api_groups.update(get_string(group, "name") for group in served)
         mutating, founders, privileged_accounts, older, system = await asyncio.gather(
             self._supports_mutating_policies(),
-            self._discover_served_kinds({*NAMESPACE_OWNER_KINDS, *self._owners}),
+            self._discover_served_kinds(served, {*NAMESPACE_OWNER_KINDS, *self._owners}),
             self._get_privileged_accounts(identities, environments),
             has_outdated_webhook_pods(self._api, self._namespace),
             self._api.get("/api/v1/namespaces/kube-system"),
@@ -191,6 +201,9 @@ class AdmissionCompiler:
             history_omits_secrets=self._unkept_secrets,
             deletion_triggers=self._deletion_triggers,
             unlabelled_kinds=self._unlabelled_kinds,
+            custom_groups=tuple(sorted(self._api_groups - {*BUILT_IN_GROUPS, *UNSEEN_GROUPS})),
+            exempt_finalizers=self._exempt_finalizers,
+            is_enforced_cel=is_enforced_cel,
             observed=self._observed(),
             older_webhooks=older,
             older_selectors=self._older_selectors,
@@ -277,7 +290,9 @@ class AdmissionCompiler:
             for resource in get_list(listed, "resources")
         )
 
-    async def _discover_served_kinds(self, kinds: Collection[str]) -> Mapping[str, str]:
+    async def _discover_served_kinds(
+        self, served_groups: Sequence[JsonObject], kinds: Collection[str]
+    ) -> Mapping[str, str]:
         """Those of the kinds that the API server serves, keyed and sorted by `group/version/Kind`.
 
         Other kinds may not own namespaces: once somebody defined such a kind, the owner would count
@@ -285,7 +300,7 @@ class AdmissionCompiler:
         """
         groups = {kind.partition("/")[0] for kind in kinds}
         found: dict[str, str] = {}
-        for group in get_list(await self._api.get("/apis"), "groups"):
+        for group in served_groups:
             for version in (
                 get_list(group, "versions") if get_string(group, "name") in groups else ()
             ):

@@ -42,6 +42,7 @@ from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, StatusReport, build_environment_event
 from countersign.operator.status import StatusWriter
 from countersign.policies.last_reviewers import has_too_few_reviewers_to_add_another
+from countersign.policies.webhooks.finalizers import match_enforced_namespace
 
 
 class AdmissionObjectApplier(Protocol):
@@ -52,6 +53,7 @@ class AdmissionObjectApplier(Protocol):
         reviewers: Sequence[Reviewer],
         ca_bundle: bytes,
         agent_only_namespaces: Collection[str],
+        is_enforced_cel: str,
     ) -> tuple[str, ...]:
         """Write the admission policies and the webhook configuration. Raises ApiError.
 
@@ -308,9 +310,10 @@ class ProtectionReconciler:
             drop_expired_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
         )
         agents_only = list(filter(snapshot.is_namespace_of_agents, snapshot.namespaces))
+        is_enforced_cel = match_enforced_namespace(snapshot)
         try:
             left_out = await self._admission.apply_admission_objects(
-                identities, environments, reviewers, bundle, agents_only
+                identities, environments, reviewers, bundle, agents_only, is_enforced_cel
             )
         except ApiError as error:
             # The admission objects that were stored, and the fallback policies, select by the

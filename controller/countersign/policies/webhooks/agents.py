@@ -43,6 +43,7 @@ from countersign.policies.webhooks.destructive_requests import (
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
+from countersign.policies.webhooks.finalizers import build_custom_group_rules, match_deletion
 
 # An update does not label a custom resource, so their entry must not select by the label.
 _CUSTOM_AUTOSCALERS: Final = [kind for kind in AUTOSCALERS if kind.group not in BUILT_IN_GROUPS]
@@ -90,16 +91,22 @@ def _build_agent_deletion_webhook(
         *list_extra_protected_kinds(environments),
         *CONFIG_KINDS,
     ]
-    owner_kinds, owns_data = match_deletions_of_data_owning_objects(cluster_config, protected_kinds)
+    owner_kinds, is_protected = match_deletions_of_data_owning_objects(
+        cluster_config, protected_kinds
+    )
+    kinds = [*protected_kinds, *owner_kinds]
+    custom_rules = build_custom_group_rules(cluster_config, "DELETE")
+    if custom_rules:
+        is_protected = match_deletion(kinds, is_protected, cluster_config.exempt_finalizers)
     can_leave = find_label_selected_environments(environments)
     rules = [
-        *build_rules_for_kinds([*protected_kinds, *owner_kinds], ["DELETE"]),
+        *build_rules_for_kinds(kinds, ["DELETE"]),
         *([ResourceRule("", NAMESPACES, ["UPDATE"])] if can_leave else []),
         ResourceRule("apps", ["statefulsets/scale"], ["UPDATE"]),
         *build_rules_for_kinds(_CUSTOM_AUTOSCALERS, ["CREATE", "UPDATE"]),
     ]
     is_destructive = join_with_or(
-        join_with_and(build_operation_in_cel("DELETE"), owns_data),
+        join_with_and(build_operation_in_cel("DELETE"), is_protected),
         _build_scale_down_cel(),
         match_namespace_leaving_environment(environments),
     )
@@ -112,7 +119,8 @@ def _build_agent_deletion_webhook(
         build_named_match_condition(AGENT_CONDITION_NAME, agent_shard.match_except_controllers_cel),
         build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, matters),
     ]
-    return build_webhook_entry(cluster_config, name, rules, conditions)
+    entry = build_webhook_entry(cluster_config, name, rules, conditions)
+    return entry | {"rules": [*entry["rules"], *custom_rules]}
 
 
 def _build_scale_down_cel() -> str:

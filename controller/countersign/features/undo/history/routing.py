@@ -72,7 +72,8 @@ def _matches_static_rule(request: Request) -> bool:
 def _parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
     """Return the change if environments can protect against it, or else None.
 
-    These are the conditions of policies/webhooks/destructive_requests.py.
+    These are the conditions of policies/webhooks/destructive_requests.py. Finalizers are left out,
+    since `InForce` does not say whether the operator has discovered the object's API group.
     """
     if request.operation is Operation.DELETE or _causes_outage(request):
         deletion = parse_deletion(request)
