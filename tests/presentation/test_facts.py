@@ -30,7 +30,8 @@ WEEK = "Kept for 7d after the deletion: "
 RESTORABLE = "Restorable until 2026-11-29, then lost."
 NAMESPACE = ("", "namespaces")
 CLAIM = ("", "persistentvolumeclaims")
-SECRETS = "Secrets: cannot be listed."
+OPERATORS = "Operators may permanently delete what custom resources stand for."
+SECRETS = f"{OPERATORS} Secrets: cannot be listed."
 UNCOPIED = "all Secrets; any ServiceAccounts, policies, Jobs and custom resources."
 EVERYTHING = "every object in the namespace."
 
@@ -50,7 +51,7 @@ def read_facts(request):
         (
             NAMESPACE,
             f"{WEEK}1 volume, 500 GiB; every object in it, with Secrets (not counted).",
-            f"500 GiB on 1 volume. {RESTORABLE} 2 Pods. Also restorable. Secrets: cannot be listed, but can be restored.",
+            f"500 GiB on 1 volume. {RESTORABLE} 2 Pods. Also restorable. {OPERATORS} Secrets: cannot be listed, but can be restored.",
             False,
         ),
         (

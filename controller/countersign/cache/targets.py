@@ -484,14 +484,12 @@ class ApiTargetReader:
         """Raises CannotDecideError."""
         try:
             async with asyncio.timeout(timeout):
-                deleted, used = await self._list_pvcs_at_risk(target, timeout, with_used=True)
+                parts = await self._list_pvcs_at_risk(target, timeout, with_used=True)
         except TimeoutError as error:
             raise CannotDecideError("finding its PVCs took too long.") from error
         except (ApiError, MalformedObjectError) as error:
             raise CannotDecideError(f"finding its PVCs failed ({error}).") from error
-        return PvcsAtRisk(
-            frozenset(map(get_namespaced_name, deleted)), frozenset(map(get_namespaced_name, used))
-        )
+        return PvcsAtRisk(*(frozenset(map(get_namespaced_name, pvcs)) for pvcs in parts))
 
     async def find_unretained_volumes(
         self, target: Target, timeout: float, *, with_used: bool
@@ -500,7 +498,7 @@ class ApiTargetReader:
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        deleted, used = await self._list_pvcs_at_risk(target, timeout, with_used=with_used)
+        deleted, used, _ = await self._list_pvcs_at_risk(target, timeout, with_used=with_used)
         pvcs = [*deleted, *used]
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
         # the PVC's UID.
@@ -544,31 +542,32 @@ class ApiTargetReader:
 
     async def _list_pvcs_at_risk(
         self, target: Target, timeout: float, *, with_used: bool
-    ) -> tuple[list[JsonObject], list[JsonObject]]:
-        """The two parts of `PvcsAtRisk`, without a namespace's temporary PVCs.
+    ) -> tuple[list[JsonObject], list[JsonObject], list[JsonObject]]:
+        """The three parts of `PvcsAtRisk`, without a namespace's temporary PVCs.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         if target.kind == PVCS:
             pvc = await self.read_target(target, timeout=timeout)
-            return [trim_to_ownership_fields(pvc)] if pvc else [], []
+            return [trim_to_ownership_fields(pvc)] if pvc else [], [], []
         if not must_count_losses(target):
-            return [], []  # Countersign retains no volumes for this kind, such as a CRD.
+            return [], [], []  # Countersign retains no volumes for this kind, such as a CRD.
         if target.kind == NAMESPACES:
             pvcs = await self._list_pvcs(target.name, timeout)
-            return [pvc for pvc in pvcs if not is_ephemeral_pvc(pvc)], []
+            return [pvc for pvc in pvcs if not is_ephemeral_pvc(pvc)], [], []
         owned = set((await self._count_owned(target, timeout, allow_stale=False)).pvcs)
         needs_used = with_used and may_have_operator(target.kind)
         if not (owned or needs_used):
-            return [], []
+            return [], [], []
         pvcs = await self._list_pvcs(target.namespace, timeout)
         deleted = [pvc for pvc in pvcs if _format_pvc_name(pvc, target) in owned]
         if not needs_used:
-            return deleted, []
+            return deleted, [], []
         others = [pvc for pvc in pvcs if _format_pvc_name(pvc, target) not in owned]
         read = partial(self.read_target, timeout=timeout)
-        used = await find_used_pvcs(self._api, read, target, others, timeout)
-        return deleted, [pvc for pvc in others if get_uid(pvc) in used]
+        is_certain = await find_used_pvcs(self._api, read, target, others, timeout)
+        used = [pvc for pvc in others if get_uid(pvc) in is_certain]
+        return deleted, used, [pvc for pvc in used if not is_certain[get_uid(pvc)]]
 
     async def _list_pvcs(self, namespace: str, timeout: float) -> list[JsonObject]:
         return await self._list_objects(

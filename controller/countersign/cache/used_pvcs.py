@@ -72,34 +72,41 @@ class _NamespacePvcs:
 
 async def find_used_pvcs(
     api: Api, read: ReadTarget, target: Target, pvcs: Iterable[JsonObject], timeout: float
-) -> set[str]:
+) -> dict[str, bool]:
     """The UIDs of those `pvcs` that a workload uses which the target owns, directly or not.
 
-    An owner that cannot be read is assumed to be the target. Raises ApiError, MalformedObjectError.
+    An owner that cannot be read is assumed to be the target, so each UID maps to whether it is
+    certain. Raises ApiError, MalformedObjectError.
     """
     by_namespace: defaultdict[str, _NamespacePvcs] = defaultdict(_NamespacePvcs)
     for pvc in pvcs:
         by_namespace[get_namespace(pvc)].add(pvc)
     if not by_namespace:
-        return set()
+        return {}
     resolver = _create_resolver(api, read)
     within = f"/namespaces/{quote(target.namespace, safe='')}" if target.namespace else ""
-    used: set[str] = set()
+    used: dict[str, bool] = {}
     for kind in WORKLOAD_KINDS:
         path = f"{BUILT_IN_API_PATHS[kind.group]}{within}/{kind.resource}"
         async for page in api.list_pages(path, timeout=timeout):
             for workload in page.objects:
-                uids = set(by_namespace[get_namespace(workload)].find_used_by(workload))
-                if uids - used and await _may_belong_to(target, workload, resolver):
-                    used |= uids
+                mounted = by_namespace[get_namespace(workload)].find_used_by(workload)
+                if not (uids := [uid for uid in mounted if not used.get(uid)]):
+                    continue
+                belongs = await _belongs_to(target, workload, resolver)
+                if belongs is not False:
+                    used |= dict.fromkeys(uids, bool(belongs))
     return used
 
 
-async def _may_belong_to(target: Target, workload: JsonObject, resolver: OwnerResolver) -> bool:
+async def _belongs_to(target: Target, workload: JsonObject, resolver: OwnerResolver) -> bool | None:
+    """None if that depends on an owner that cannot be read."""
     if target.uid in get_owner_uids(workload):
         return True
     chain = await resolver.find_owners(trim_to_followed_owners(workload))
-    return bool(chain.unreadable) or any(owner.uid == target.uid for owner in chain.owners)
+    if any(owner.uid == target.uid for owner in chain.owners):
+        return True
+    return None if chain.unreadable else False
 
 
 def _create_resolver(api: Api, read: ReadTarget) -> OwnerResolver:

@@ -45,6 +45,8 @@ class PvcsAtRisk(NamedTuple):
     """Kubernetes deletes these with the target."""
     used: frozenset[str] = frozenset()
     """The other PVCs that a custom resource's workloads use. Its operator may delete them."""
+    assumed: frozenset[str] = frozenset()
+    """Those of `used` whose workloads have an unreadable owner, and may be anybody's."""
 
     @property
     def names(self) -> frozenset[str]:

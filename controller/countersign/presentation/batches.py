@@ -17,7 +17,7 @@ from countersign.presentation.change_requests import (
     format_time_ago,
 )
 from countersign.presentation.comments import COMMENTS, list_comments
-from countersign.presentation.contents import describe_secrets
+from countersign.presentation.contents import OPERATORS_MAY_DELETE, describe_secrets
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
@@ -181,6 +181,7 @@ def _list_shared_facts(
         request for request in requests if request.is_deletion and request.target.is_namespace
     ]
     if namespace_deletions:
+        deletes.append((OPERATORS_MAY_DELETE,))
         deletes.append((describe_secrets(namespace_deletions),))
 
     facts = [Fact(DELETES, deletes)]

@@ -15,6 +15,8 @@ _KINDS: Final = {kind.partition(".")[0]: name for kind, name in KIND_NAMES.items
 _ORDER: Final = {resource: place for place, resource in enumerate(_KINDS)}
 _CA_BUNDLES: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
 """ConfigMaps that the cluster creates in every namespace."""
+OPERATORS_MAY_DELETE: Final = "Operators may permanently delete what custom resources stand for."
+"""Every namespace's review says this, since we may not list most custom resources."""
 
 
 class ResourceRow(NamedTuple):

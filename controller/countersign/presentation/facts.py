@@ -18,6 +18,7 @@ from countersign.api.usernames import omit_short_names
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
+    OPERATORS_MAY_DELETE,
     describe_secrets,
     may_namespace_contain_only_secrets,
     summarize_namespace_objects,
@@ -26,6 +27,7 @@ from countersign.presentation.kinds import RequestKind, find_kind
 from countersign.presentation.recoverability import (
     Recoverability,
     assess_recoverability,
+    is_custom_resource,
     spares_deployed_objects,
 )
 from countersign.presentation.request_view import RequestView
@@ -131,10 +133,12 @@ def describe_deletion(change_request: RequestView, now: datetime) -> Fact:
         lines.append((Alert("Not counted yet:"), " assume that it cannot be restored."))
     if pvc := describe_volume_pvc(change_request):
         lines.append(pvc)
-    if used := describe_used_pvcs(change_request):
-        lines.append(used)
+    if recoverability.is_data_restorable and is_custom_resource(change_request.target):
+        lines.append(("A disk returns as its operator left it, which may be empty.",))
     if recoverability.lost:
         lines.append((PERMANENTLY_LOST, f" {'; '.join(recoverability.lost)}."))
+    if used := describe_used_pvcs(change_request):
+        lines.append(used)
     if (
         recoverability.is_known
         and change_request.is_deletion
@@ -152,14 +156,16 @@ def describe_volume_pvc(change_request: RequestView) -> Line:
 
 
 def describe_used_pvcs(change_request: RequestView) -> Line:
-    """Names the PVCs that a custom resource's workloads use, and that the signed counts omit."""
+    """Names the PVCs that a custom resource's workloads may use, and that the signed counts omit."""
     losses = change_request.losses
     names = ", ".join(loss.name for loss in losses.items if loss.may_survive)
     if not names:
         return ()
     if losses.more_claims:
         names += ", and perhaps others"
-    return (f"PVCs that may go with it, since its workloads use them: {names}.",)
+    if change_request.retention.span or change_request.retention.until:
+        return (f"Retained as a precaution, in case its operator deletes them: {names}.",)
+    return (f"PVCs that its operator may delete: {names}.",)
 
 
 def _describe_data_recovery(recoverability: Recoverability) -> Line:
@@ -184,6 +190,8 @@ def _describe_object_recovery(
     objects = summarize_namespace_objects(change_request, skip_pvcs=bool(recoverability.data))
     if not recoverability.are_objects_restorable:
         restorable = ""
+    elif recoverability.is_manifest_only:
+        restorable = f" Its manifest is restorable {recoverability.deadline}, then lost."
     elif recoverability.is_data_restorable and not recoverability.lost:
         restorable = " Also restorable."
     else:
@@ -200,6 +208,7 @@ def _describe_object_recovery(
         lines.append(("What it has deployed stays, because it has no finalizer of Argo CD.",))
     if not target.is_namespace:
         return lines
+    lines.append((OPERATORS_MAY_DELETE,))
     secrets = describe_secrets([change_request])
     if may_namespace_contain_only_secrets(change_request):
         warning = " It looks empty, but may hold the only copy of a key or password."

@@ -6,6 +6,7 @@ Only the operator knows what it retains and records. What its status does not pr
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.outcomes import Outcome
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retention import Retention
@@ -15,7 +16,7 @@ from countersign.kube.times import format_day
 from countersign.presentation.request_view import RequestView, TargetView
 from countersign.presentation.text import format_count
 
-_BUILT_IN_GROUPS: Final = frozenset(
+_PREDICTABLE_GROUPS: Final = frozenset(
     {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
 )
 """The API groups for which we know what a deletion cascades to.
@@ -44,6 +45,8 @@ class Recoverability(NamedTuple):
     are_disks_retained: bool = False
     """Whether the reclaim policy of every volume is Retain."""
     are_objects_restorable: bool = False
+    is_manifest_only: bool = False
+    """Whether the target is a custom resource that returns without what it stood for."""
     deadline: str = ""
     """Such as "until 29 December"; "" if nothing can be restored."""
     lost: tuple[str, ...] = ()
@@ -106,10 +109,15 @@ def _assess_counted_deletion(change_request: RequestView, now: datetime) -> Reco
         is_data_restorable=is_anything_restorable and bool(retention.volume_count_and_size),
         are_disks_retained=are_all_disks_listed and all(disk.is_disk_retained for disk in disks),
         are_objects_restorable=is_anything_restorable and bool(retention.objects),
+        is_manifest_only=is_custom_resource(change_request.target) and bool(retention.lost),
         deadline=deadline,
         lost=_list_permanently_lost_resources(change_request),
         ended=retention.restored_or_released_text,
     )
+
+
+def is_custom_resource(target: TargetView) -> bool:
+    return target.group not in BUILT_IN_GROUPS
 
 
 def are_secrets_restorable(request: RequestView) -> bool:
@@ -195,4 +203,4 @@ def spares_deployed_objects(change_request: RequestView) -> bool:
 def _are_cascading_deletions_known(target: TargetView) -> bool:
     if target.group == "gateway.networking.k8s.io":
         return target.resource.endswith("routes")
-    return target.group in _BUILT_IN_GROUPS and target.resource != "nodes"
+    return target.group in _PREDICTABLE_GROUPS and target.resource != "nodes"

@@ -52,7 +52,8 @@ def summarize_effect_of_change(
         objects = summarize_namespace_objects(change_request, skip_pvcs=False)
         restorable = ""
         if recoverability.are_objects_restorable:
-            restorable = f", restorable {recoverability.deadline}"
+            what = "manifest restorable" if recoverability.is_manifest_only else "restorable"
+            restorable = f", {what} {recoverability.deadline}"
         parts.append(f"{objects or 'No workloads or Services'}{restorable}.")
     if pvc := describe_volume_pvc(change_request):
         parts += [" ", *pvc]

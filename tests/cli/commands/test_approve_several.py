@@ -87,9 +87,10 @@ def test_batch_of_22_requests_needs_one_answer_and_one_signature(signed):
         "Idle. 1 Deployment, restorable until 2026-11-29.",
         'Reason: "stale"',
     ]
-    assert shown[66:69] == [
+    assert shown[66:70] == [
         "Reason: none given",
-        "Deletes Secrets: cannot be listed.",
+        "Deletes Operators may permanently delete what custom resources stand for.",
+        "Secrets: cannot be listed.",
         "Requester Agent kiro, sponsored by alice",
     ]
     assert desk.shown.count("can now run the same command again, until") == 1

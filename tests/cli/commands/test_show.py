@@ -50,6 +50,7 @@ def test_show_prints_the_requests_details_and_the_text_to_sign():
         "Deletes          10 GiB on 1 volume. Restorable until 2026-11-29, then lost.",
         "                 Permanently lost: load balancer payments/front.",
         "                 3 Pods, 1 Service. Restorable until 2026-11-29, then lost.",
+        "                 Operators may permanently delete what custom resources stand for.",
         "                 Secrets: cannot be listed.",
         "Requester        Agent kiro, sponsored by alice",
         'Reason           "the environment is stale" (not verified)',

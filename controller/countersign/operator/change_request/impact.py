@@ -372,7 +372,7 @@ class ImpactAnalyzer:
                 claims = []
                 if target.namespace:
                     at_risk = await self._live.find_pvcs_at_risk(target, timeout=_TIMEOUT_SECONDS)
-                    claims = [name.partition("/")[2] for name in at_risk.names]
+                    claims = [name.partition("/")[2] for name in at_risk.names - at_risk.assumed]
                 usage = namespace_usage.get_pvc_usage(claims)
                 if usage.use is not UsageState.MOUNTED:
                     usage = TargetUsage(UsageState.UNKNOWN)

@@ -187,9 +187,11 @@ def test_deletion_waits_for_used_disks_which_the_review_names_and_nobody_signs(s
     request = get_change_request_name(ask(story))
     reconcile_with_retention(operator)
     assert "volumes" not in story.world.get("changerequests", request)["spec"]["losses"]
-    assert read_review(story)[:2] == [
+    assert read_review(story)[:4] == [
         "Up to 50 GiB on 1 volume. Restorable until 2026-11-29, then lost.",
-        "PVCs that may go with it, since its workloads use them: payments/data-db-0.",
+        "A disk returns as its operator left it, which may be empty.",
+        "Permanently lost: anything unrecorded that goes with it, such as cloud resources.",
+        "Retained as a precaution, in case its operator deletes them: payments/data-db-0.",
     ]
     story.sign(request)
     assert ask(story).reason is Reason.NOT_KEPT
@@ -376,3 +378,54 @@ def test_review_does_not_call_restorable_what_would_run_again(
     approve(story, operator, "once", plural)
     lost, count = read_review(story)
     assert (lost, count in ("1 Pod.", "1 object.")) == ("Permanently lost: the object.", True)
+
+
+# --- what a custom resource stands for ---
+
+FINALIZER = "example.com/delete-instance"
+
+
+@pytest.mark.parametrize(
+    ("plural", "group", "promise"),
+    [
+        ("things", "example.com", " Its manifest is restorable until 2026-11-29, then lost."),
+        ("volumesnapshots", "snapshot.storage.k8s.io", ""),
+        ("backups", "example.com", ""),
+    ],
+)
+def test_review_names_the_finalizer_and_promises_only_a_manifest_that_returns(
+    story, operator, monkeypatch, plural, group, promise
+):
+    monkeypatch.setitem(VERSIONS, plural, f"{group}/v1")
+    create(story.world, plural, "db", finalizers=["orphan", FINALIZER])
+    approve(story, operator, "db", plural)
+    lost, count = read_review(story)
+    assert lost.startswith("Permanently lost: data elsewhere that its controller may delete")
+    assert f"(finalizer {FINALIZER})" in lost
+    assert count == f"1 object.{promise}"
+
+
+def test_review_of_a_namespace_warns_of_its_custom_resources(story, operator):
+    story.delete()
+    reconcile_with_retention(operator)
+    assert "Operators may permanently delete what custom resources stand for." in read_review(story)
+
+
+@pytest.mark.parametrize(
+    ("plural", "state"), [("httproutes", FREED), ("kafkatopics", RETAINED), ("things", RETAINED)]
+)
+def test_target_is_not_credited_with_a_disk_behind_an_unreadable_owner(
+    story, operator, plural, state
+):
+    volume = create_bound_pvc(story.world)
+    create(story.world, "pods", "metrics", create(story.world, "things", "prometheus"), POD)
+    owner = ("GET", build_api_path("things", "prometheus", namespace="payments"))
+    operator.api.failing[owner] = story.main.api.failing[owner] = ApiError(403, "no")
+    create(story.world, plural, "db", finalizers=[FINALIZER])
+    ask(story, "db", plural)
+    assert "metrics" not in str(reconcile_with_retention(operator)["review"])
+    assert "GiB" not in str(read_review(story))
+    delete(story, operator, "db", plural)
+    assert "GiB" not in str(read_review(story))
+    assert ("as a precaution" in str(read_review(story))) == (state == RETAINED)
+    assert get_retention_state(story.world, volume) == state

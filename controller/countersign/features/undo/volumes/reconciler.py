@@ -32,6 +32,7 @@ from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, RecordLifecycleReconciler
 from countersign.features.undo.volumes.status import (
+    describe_data_left_to_finalizers,
     describe_loss_if_history_unwritable,
     describe_objects_saved_in_history,
     describe_unrestorable_objects,
@@ -124,6 +125,7 @@ class RetentionReconciler:
         lost = [
             *select_load_balancer_losses(losses),
             *await describe_unretainable_data(self._api, self._store.volumes, target),
+            *await describe_data_left_to_finalizers(self._live, target, snapshot.exempt_finalizers),
         ]
         if span:
             lost += await describe_unrestorable_objects(
@@ -132,7 +134,8 @@ class RetentionReconciler:
                 history_enabled=self._history.enabled,
                 secrets=self._history.secrets,
             )
-        volumes = summarize_volume_count_and_size(await self._find_affected_volumes(change_request))
+        affected = await self._find_affected_volumes(change_request)
+        volumes = self._summarize_volumes(change_request, affected)
         if not span:
             return volumes._replace(lost=(*filter(None, [volumes.volume_count_and_size]), *lost))
         retention = volumes._replace(span=render_duration(span), lost=tuple(lost))
@@ -256,9 +259,17 @@ class RetentionReconciler:
             await self._write_deletion_record(change_request, wanted, record)
 
         retained = await self._retain_volumes(affected_volumes, name, until)
-        retention = summarize_volume_count_and_size(retained)
+        retention = self._summarize_volumes(change_request, retained)
         retention = retention._replace(until=until.date(), lost=planned_retention.lost)
         return self._promise_objects(change_request, retention)
+
+    def _summarize_volumes(self, request: ChangeRequest, volumes: Sequence[Volume]) -> Retention:
+        """A volume that may be another application's is retained, but not counted as the target's."""
+        lookup = self._lookups.get(request.meta.name)
+        assumed = lookup.pvcs.assumed if lookup else frozenset()
+        return summarize_volume_count_and_size(
+            [volume for volume in volumes if volume.namespaced_pvc_name not in assumed]
+        )
 
     async def _retain_volumes(
         self, volumes: Sequence[Volume], record_name: str, until: datetime

@@ -13,6 +13,11 @@ from countersign.api.data_owners import (
     describe_data_deleted_with_object,
 )
 from countersign.api.deployers import APPLICATIONS
+from countersign.api.finalizers import (
+    describe_finalizers,
+    is_unknown_custom_kind,
+    list_protecting_finalizers,
+)
 from countersign.api.history import UNSEEN_GROUPS
 from countersign.api.protected_kinds import (
     CRDS,
@@ -26,6 +31,7 @@ from countersign.api.sentences import NO_CONTROLLER
 from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import ChangeRequest, GroupResource, Target
 from countersign.cache.discovery import discover_namespaced_kinds
+from countersign.cache.views import LiveReader
 from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import (
@@ -35,6 +41,7 @@ from countersign.features.undo.history.kinds import (
 )
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_uid
+from countersign.kube.errors import ForbiddenKindError
 
 _log: Final = logging.getLogger(__name__)
 
@@ -220,6 +227,24 @@ async def describe_unretainable_data(
         if more := get_mapping(page, "metadata").get("remainingItemCount"):
             found.append(f"and {more} more {kind.resource}")
     return tuple(found)
+
+
+async def describe_data_left_to_finalizers(
+    live: LiveReader, target: Target, exempt: Collection[str]
+) -> list[str]:
+    """Names the finalizers that protect the target. Raises CannotDecideError."""
+    if not is_unknown_custom_kind(target.kind):
+        return []
+    try:
+        document = await live.read_target(target, timeout=_TIMEOUT_SECONDS)
+    except ForbiddenKindError:
+        return []  # The review then warns of anything unrecorded (presentation/recoverability.py).
+    finalizers = list_protecting_finalizers(target.kind, document, exempt)
+    if not finalizers:
+        return []
+    return [
+        f"data elsewhere that its controller may delete, such as a cloud database or a snapshot ({describe_finalizers(finalizers)})"
+    ]
 
 
 async def _may_delete_data(api: Api, target: Target) -> bool:
