@@ -32,7 +32,7 @@ def review_paths(story, app):
     store = story.world.create("namespaces", get_history_namespace("countersign"))
     paths = {route.path.partition("{")[0] for route in iter_route_contexts(app.routes)} - PROBES
     assert paths >= {"/validate", "/rules", "/label", "/heartbeat", "/history", "/authorize"}
-    secret = {"/history", "/deletions", "/cluster-deletions"}
+    secret = {"/history", "/deletions", "/cluster-deletions", "/operator-deletions"}
     return sorted(paths - secret | {f"{each}/{store['metadata']['uid']}" for each in secret})
 
 

@@ -1,10 +1,11 @@
-"""A database's disk survives an approved deletion, although its operator deletes the PVC."""
+"""A database's disk and key survive an approved deletion, although its operator deletes both."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
 
+from countersign.features.undo.history.entry import parse_history_entry
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import build_crd, deployment, manifest, unique_name
@@ -17,6 +18,10 @@ pytestmark = pytest.mark.local_only(
 )
 
 GROUP = "scylla.scylladb.com"
+AS_OPERATOR = {
+    "Impersonate-User": "system:serviceaccount:operators:scylla",
+    "Impersonate-Group": "system:masters",
+}
 
 
 class OrdinaryDisk(Disk):
@@ -42,7 +47,7 @@ def databases(cluster):
         yield Path(folder)
 
 
-def test_undo_restores_the_disk_of_a_pvc_that_the_operator_deleted(cluster, databases, tmp_path):
+def test_undo_restores_the_disk_and_the_key_that_the_operator_deleted(cluster, databases, tmp_path):
     home = cluster.namespace("database")
     disk = OrdinaryDisk(cluster, databases, home)
     collection = f"/apis/{GROUP}/v1/namespaces/{home}/scyllaclusters"
@@ -55,7 +60,14 @@ def test_undo_restores_the_disk_of_a_pvc_that_the_operator_deleted(cluster, data
         owner | {"uid": cluster.api.get(url)["metadata"]["uid"]}
     ]
     mount = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
-    workload["spec"]["template"]["spec"]["volumes"] = [mount]
+    workload["spec"]["template"]["spec"]["volumes"] = [
+        mount,
+        {"name": "key", "secret": {"secretName": "key"}},
+    ]
+    key = path("secrets", "key", namespace=home)
+    cluster.api.create(
+        path("secrets", namespace=home), manifest("Secret", "key", data={"key": "b2xk"})
+    )
     cluster.api.create(path("statefulsets", namespace=home), workload)
     waiting.until(lambda: cluster.delete("kiro", url).outcome == "Pending", "the agent's role")
 
@@ -63,14 +75,23 @@ def test_undo_restores_the_disk_of_a_pvc_that_the_operator_deleted(cluster, data
     cluster.approve(request)
     cluster.wait_for(request, "Approved")
     cluster.delete("kiro", url).passed()
+    assert cluster.api.request("DELETE", key, headers=AS_OPERATOR).ok
     cluster.api.wait_gone(path("statefulsets", "db", namespace=home))
     cluster.api.request("DELETE", disk.claim)
     disk.wait_for("Released", "true")
 
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)
     shown = " ".join(run_plugin(alice, f"show {request}").split())
-    assert f"PVCs that may go with it, since its workloads use them: {home}/data." in shown
-    run_plugin(alice, f"undo {home}/db --yes")
+    assert f"in case its operator deletes them: {home}/data." in shown
+    run_plugin(alice, f"undo {request} --yes")
+    assert cluster.api.get(key)["data"] == {"key": "b2xk"}
+    entries = cluster.api.list(path("configmaps", namespace="countersign-history"))
+    [copy] = [
+        entry
+        for entry in map(parse_history_entry, entries)
+        if entry and entry.always and entry.place.key == f"secrets {home}/key"
+    ]
+    assert copy.is_beside_approval
     assert cluster.api.get(disk.claim)["spec"]["volumeName"] == disk.name
     assert disk.read() == ("Bound", "true", "Retain")
     assert disk.ledger.read_text() == "what nobody has in Git"

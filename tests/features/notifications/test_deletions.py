@@ -394,3 +394,8 @@ def test_damaged_progress_does_not_stop_the_announcements(scenario, text):
     scenario.run()
     scenario.delete("namespaces", "shop")
     assert "namespace shop" in scenario.read_message()
+
+
+def test_pvc_that_an_operator_deletes_beside_an_approval_is_not_announced(scenario):
+    scenario.delete_pvc("shop/data-db-0", is_beside_approval=True)
+    assert scenario.run() == []

@@ -52,6 +52,7 @@ def add_undo_to_operator(
         context.clock,
         context.watches,
         retention_store,
+        live=context.live,
         get_cluster_config=lambda: admission_compiler.cluster_config,
         wake=context.woken.set,
         deleted_at=pruner.get_deletion_time,

@@ -3,7 +3,7 @@
 from functools import partial
 from http import HTTPStatus
 
-from fastapi import Request, Response
+from fastapi import APIRouter, Request, Response
 
 from countersign.api.history import get_history_namespace
 from countersign.decision.request import Request as ReviewRequest
@@ -23,6 +23,7 @@ from countersign.features.undo.history.shares import FullShares
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_CLUSTER_PATH,
     ALWAYS_PATH,
+    OPERATORS_PATH,
     PATH,
 )
 from countersign.http.admission_review import decode_admission_review, encode_admission_response
@@ -78,33 +79,41 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         crd_objects=crd_objects,
     )
 
-    async def record_and_allow(review: ReviewRequest) -> Response:
-        await always.record(review)
-        allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
-        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, allow))
-
-    # If there is no memory for the object, its header is enough to record the loss.
-    always_router = create_admission_review_router(
-        answer_unreadable=lambda header, _status: record_and_allow(header)
-    )
-
-    @always_router.post(ALWAYS_PATH)
-    @always_router.post(ALWAYS_CLUSTER_PATH)
-    async def record_deletion(request: Request) -> Response:
-        return await record_and_allow(decode_admission_review(await request.body()))
-
     async def drain() -> None:
         await writer.drain()
         await always.drain()
         await crd_objects.drain()
 
     return WebhookExtension(
-        routers=[router, always_router],
+        routers=[
+            router,
+            _build_deletion_router(always, ALWAYS_PATH, ALWAYS_CLUSTER_PATH),
+            _build_deletion_router(always, OPERATORS_PATH, is_beside_approval=True),
+        ],
         secret_paths={
-            PATH: endpoint.get_path,
-            ALWAYS_PATH: partial(endpoint.get_path, ALWAYS_PATH),
-            ALWAYS_CLUSTER_PATH: partial(endpoint.get_path, ALWAYS_CLUSTER_PATH),
+            path: partial(endpoint.get_path, path)
+            for path in (PATH, ALWAYS_PATH, ALWAYS_CLUSTER_PATH, OPERATORS_PATH)
         },
         recorder=recorder,
         finish=drain,
     )
+
+
+def _build_deletion_router(
+    always: AlwaysRecorder, *paths: str, is_beside_approval: bool = False
+) -> APIRouter:
+    async def record_and_allow(review: ReviewRequest) -> Response:
+        await always.record(review, is_beside_approval=is_beside_approval)
+        allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
+        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, allow))
+
+    async def record_deletion(request: Request) -> Response:
+        return await record_and_allow(decode_admission_review(await request.body()))
+
+    # If there is no memory for the object, its header is enough to record the loss.
+    router = create_admission_review_router(
+        answer_unreadable=lambda header, _status: record_and_allow(header)
+    )
+    for path in paths:
+        router.post(path)(record_deletion)
+    return router

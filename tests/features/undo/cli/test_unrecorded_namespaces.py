@@ -66,3 +66,12 @@ def test_unknown_name_in_kube_system_is_explained(shop, name, namespace):
         CountersignError, match="Most of what people delete in namespace kube-system"
     ):
         shop.undo(name, namespace=namespace)
+
+
+@pytest.mark.parametrize("flags", [ALL, {"by": "argo", "since": NOW}])
+def test_copy_from_beside_an_approval_does_not_make_its_namespace_recorded(shop, flags):
+    key = create(shop, "key")
+    delete(shop, key, is_beside_approval=True)
+    assert shop.undo(namespace="shop", **flags) == 1
+    assert UNRECORDED in shop.shown
+    assert shop.read(key)

@@ -59,7 +59,7 @@ class HistoryHarness:
         self.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{STORE}", binding)
         [extension] = [each for each in self.replica.services.extensions if each.recorder]
         self.recorder = extension.recorder
-        self.endpoint = extension.secret_paths["/history"].__self__
+        self.endpoint = extension.secret_paths["/history"].func.__self__
         self.drain = extension.finish
         self.report_in_force()
 

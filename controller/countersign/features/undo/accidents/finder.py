@@ -111,7 +111,7 @@ class HistoryAccidentFinder:
         attempts = [
             entry
             for entry in self._list_deletions()
-            if entry.place.qualified_resource in ANNOUNCED_KINDS
+            if entry.place.qualified_resource in ANNOUNCED_KINDS and not entry.is_beside_approval
         ]
         last = {entry.uid: entry for entry in sorted(attempts, key=lambda entry: entry.at)}
         return [

@@ -13,7 +13,8 @@ The webhook records a write in four steps:
    fields (`fields.py`). For a deleted CRD, `crd_objects.py` copies its objects too.
 4. `entry_writer.py` writes the ConfigMap, and perhaps the Secret, that `storage.py` builds.
 
-`always.py` takes the place of the first two steps for `recordDeletions: Always`.
+`always.py` takes the place of the first two steps for `recordDeletions: Always`, and for what
+operators delete beside an approved deletion (`operator_scope.py`).
 
 The operator keeps the history working. `webhook_reconciler.py` writes the configuration that sends
 writes to the webhook (`webhook_configuration.py`), and `health.py` tests that the store works.

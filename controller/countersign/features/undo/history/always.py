@@ -63,7 +63,7 @@ class AlwaysRecorder:
         # each unfinished write, with the memory that it holds
         self._queue: dict[asyncio.Task[None], int] = {}
 
-    async def record(self, request: Request) -> None:
+    async def record(self, request: Request, *, is_beside_approval: bool = False) -> None:
         """Queue the copy. Wait for it only if writes lag behind, which slows the deleter down."""
         try:
             snapshot = self._state.snapshot()
@@ -73,6 +73,7 @@ class AlwaysRecorder:
             return
         if draft is None:
             return
+        draft = draft._replace(entry=draft.entry._replace(is_beside_approval=is_beside_approval))
         draft = await self._crd_objects.copy_objects(
             request, snapshot, draft, timeout=_MAX_WAIT_FOR_CRD_OBJECTS
         )

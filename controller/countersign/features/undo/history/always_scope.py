@@ -19,6 +19,10 @@ class RecordedNamespaces(NamedTuple):
     is_inverted: bool = False
     """Whether it means all namespaces except `names`."""
 
+    def select_others(self, names: frozenset[str]) -> frozenset[str]:
+        """Those of the given namespaces that are not recorded."""
+        return names & self.names if self.is_inverted else names - self.names
+
 
 def list_unrecorded_namespaces(own_namespace: str) -> frozenset[str]:
     return frozenset({"kube-system", own_namespace, get_history_namespace(own_namespace)})

@@ -161,6 +161,7 @@ class HistoryEntry(NamedTuple):
     `subresource` does not say.
     `always` means that this entry was written because an environment has
     `recordDeletions: Always` (always.py). The same deletion may also have an ordinary entry.
+    With `is_beside_approval`, it was instead written for operator_scope.py, and proves no setting.
     `is_approved` marks the target of an approved deletion, which has no deletion record if the
     operator was down. A header without the key `approved` may still be that of such a target, if
     it was written before approvals were marked.
@@ -194,6 +195,7 @@ class HistoryEntry(NamedTuple):
     has_gap: bool = False
     subresource: str = ""
     always: bool = False
+    is_beside_approval: bool = False
     is_approved: bool = False
     is_cluster_copy: bool = False
     object_count: int | None = None
@@ -237,6 +239,7 @@ class HistoryEntry(NamedTuple):
             **({"created": render_time(self.created)} if self.created else {}),
             **({"gap": True} if self.has_gap else {}),
             **({"subresource": self.subresource} if self.subresource else {}),
+            **({"besideApproval": True} if self.is_beside_approval else {}),
             **({"approved": True} if self.is_approved else {}),
             **({"clusterCopy": True} if self.is_cluster_copy else {}),
             **({"objects": self.object_count} if self.object_count is not None else {}),
@@ -289,6 +292,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             has_gap=head.get("gap") is True,
             subresource=intern(get_string(head, "subresource")),
             always=label == ALWAYS,
+            is_beside_approval=head.get("besideApproval") is True,
             is_approved=head.get("approved") is True,
             is_cluster_copy=head.get("clusterCopy") is True,
             object_count=int(head["objects"]) if "objects" in head else None,

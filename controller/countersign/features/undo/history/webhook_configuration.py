@@ -68,6 +68,8 @@ ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
 Webhook pods of a release that lacks this path may still answer then. At ALWAYS_PATH, they would
 store such copies without the header's key `clusterCopy`.
 """
+OPERATORS_PATH: Final = "/operator-deletions"
+"""For the deletions of operator_scope.py, whose entries get the header's key `besideApproval`."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _LABELLED_KINDS: Final = {
     "": ("persistentvolumeclaims", "pods", "services"),
@@ -400,6 +402,20 @@ def build_always_webhook(
         clientConfig=build_client_config(cluster_config, path),
         timeoutSeconds=1,
     )
+
+
+def build_operators_webhook(
+    cluster_config: ClusterConfig, api_groups: Collection[str], names: frozenset[str], path: str
+) -> Json:
+    """Build the entry for the namespaces of operator_scope.py: `always`, for ServiceAccounts only."""
+    entry = build_always_webhook(cluster_config, api_groups, RecordedNamespaces(names), path)
+    is_service_account = build_named_match_condition(
+        "a-service-account", 'request.userInfo.username.startsWith("system:serviceaccount:")'
+    )
+    return entry | {
+        "name": f"operators.history.{GROUP}",
+        "matchConditions": [is_service_account, *entry["matchConditions"]],
+    }
 
 
 def build_always_cluster_webhooks(

@@ -8,20 +8,23 @@ from typing import Final
 from countersign.api.history import NAME, get_history_namespace
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import GroupResource, Meta, Mode, ProtectFrom
-from countersign.cache.views import Watches
+from countersign.cache.views import LiveReader, Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import may_own_lasting_objects
-from countersign.features.undo.history.always_scope import AlwaysScope
+from countersign.features.undo.history.always_scope import AlwaysScope, list_unrecorded_namespaces
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
+from countersign.features.undo.history.operator_scope import OperatorScope
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_CLUSTER_PATH,
     ALWAYS_PATH,
+    OPERATORS_PATH,
     ApprovedDeletionTargets,
     build_always_cluster_webhooks,
     build_always_webhook,
     build_history_webhook_configuration,
     build_history_webhook_url_path,
     build_history_webhooks,
+    build_operators_webhook,
     build_retained_data_discard_webhook,
 )
 from countersign.features.undo.volumes.record import DeletionRecord
@@ -67,6 +70,7 @@ class HistoryWebhookReconciler:
         watches: Watches,
         retention_store: RetentionStore,
         *,
+        live: LiveReader,
         get_cluster_config: Callable[[], ClusterConfig | None],
         wake: Callable[[], object],
         deleted_at: Callable[[str], datetime | None],
@@ -80,6 +84,7 @@ class HistoryWebhookReconciler:
         self._enabled = enabled
         self._deleted_at = deleted_at
         self._always_scope = AlwaysScope()
+        self._operator_scope = OperatorScope(live, deleted_at)
         self._written: JsonObject = {}
         # for each approved deletion, by its record's name: since when the history webhook is
         # configured to record it
@@ -129,6 +134,9 @@ class HistoryWebhookReconciler:
         if cluster_config is None:
             return now + timedelta(seconds=0.5)
         records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
+        beside_approvals = await self._operator_scope.update(
+            self._retention_store.records.values(), snapshot.requests, records, now
+        )
         protects_from_people = any(
             environment.mode is Mode.ENFORCE and environment.protect_from is not ProtectFrom.AGENTS
             for environment in snapshot.environments.values()
@@ -152,7 +160,9 @@ class HistoryWebhookReconciler:
                 path=path,
                 protects_from_people=protects_from_people,
             )
-        webhooks += self._build_always_webhooks(snapshot, cluster_config, api_groups, now)
+        webhooks += self._build_always_webhooks(
+            snapshot, cluster_config, api_groups, beside_approvals, now
+        )
         if protects_from_people:
             webhooks.append(build_retained_data_discard_webhook(cluster_config))
 
@@ -201,11 +211,17 @@ class HistoryWebhookReconciler:
         return shards
 
     def _build_always_webhooks(
-        self, snapshot: Snapshot, cluster_config: ClusterConfig, groups: list[str], now: datetime
+        self,
+        snapshot: Snapshot,
+        cluster_config: ClusterConfig,
+        groups: list[str],
+        beside_approvals: frozenset[str],
+        now: datetime,
     ) -> list[Json]:
-        """Build the webhook entries for `recordDeletions: Always`.
+        """Build the webhook entries whose deletions go to always.py.
 
-        One is for namespaces. The others are for cluster-scoped objects, which are recorded if the
+        One is for the namespaces with `recordDeletions: Always`, and one for the rest of
+        `beside_approvals`. The others are for cluster-scoped objects, which are recorded if the
         default environment has that setting.
         """
         own_namespace = cluster_config.namespace
@@ -216,6 +232,11 @@ class HistoryWebhookReconciler:
         if recorded.names:
             path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_PATH)
             webhooks.append(build_always_webhook(cluster_config, groups, recorded, path))
+        if names := recorded.select_others(
+            beside_approvals - list_unrecorded_namespaces(own_namespace)
+        ):
+            path = build_history_webhook_url_path(snapshot, own_namespace, OPERATORS_PATH)
+            webhooks.append(build_operators_webhook(cluster_config, groups, names, path))
         default = snapshot.default_environment
         if default and default.records_every_deletion:
             path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_CLUSTER_PATH)

@@ -50,7 +50,7 @@ def _is_recorded(context: Context, history: History, wanted: HistoryFilter) -> b
         return True
     if wanted.namespace not in list_unrecorded_namespaces(store.own_namespace):
         # Without `Always`, a person has entries only if their requests require approval.
-        if any(entry.always or wanted.by for entry in matching):
+        if any(entry.always or wanted.by for entry in matching if not entry.is_beside_approval):
             return True
         if store.is_on and _has_recording_environment(context.cluster, wanted.namespace):
             return True
