@@ -449,7 +449,9 @@ def test_slow_deletion_is_awaited_while_its_operator_has_a_pod(cluster, ledger, 
                 cluster.delete(build_definition(), by="")
 
     count_sleeps(cluster, finish_after_a_minute)
-    assert cluster.undo(name, privileged=True) == 0
+    # If the ledger itself is named, it is a failure that only its manifest returns.
+    assert cluster.undo(name, privileged=True) == int(not deletes_definition)
+    assert "nly the manifest returns" in cluster.shown
     assert "deletionTimestamp" not in cluster.read(ledger)["metadata"]
 
 

@@ -150,7 +150,7 @@ def show_changes(
         entries = [entry for entry in entries if entry.author]
     changes = reader.load_changes(history, entries, evidence)
     live = CachingClient(cluster).read_objects([change.entry.place for change in changes])
-    steps = plan_undo(changes, live)
+    steps = plan_undo(changes, live, exempt=reader.store.exempt_finalizers)
     names = name_objects(steps)
     assessed = _assess_steps(steps, changes, entries)
     selected = [change for change in changes if change.selected]
@@ -189,10 +189,10 @@ def _assess_steps(
     A connection such as `exec` changes no object, so it is only among the selected `entries`, and
     not among the `changes`.
     """
-    by_object = {group[-1].entry.place: group for group in group_changes_by_object(changes)}
+    by_object = {group[-1].entry.place.key: group for group in group_changes_by_object(changes)}
     assessed = []
     for step in steps:
-        assessed += assess_changes(step, by_object[step.place])
+        assessed += assess_changes(step, by_object[step.place.key])
     connections = [entry for entry in entries if entry.operation == CONNECT]
     assessed += [(RecordedChange(entry, {}), UndoState.IRREVERSIBLE) for entry in connections]
     return sorted(assessed, key=lambda pair: pair[0].entry.at)

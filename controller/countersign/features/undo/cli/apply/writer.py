@@ -81,6 +81,7 @@ class Writer:
         self._cluster = context.cluster
         self._terminal = context.terminal
         self._options = context.options
+        self._exempt = context.reader.store.exempt_finalizers
         self._journal = journal
         self._owners = Owners(context, steps)
         self._written: dict[ObjectLocation, tuple[UndoStep, JsonObject]] = {}
@@ -241,7 +242,9 @@ class Writer:
             return
         created = step.action is UndoAction.DELETE
         replace = self._options.replace and not step.is_claim
-        again = plan_undo_step(step.changes, live, created=created, replace=replace)
+        again = plan_undo_step(
+            step.changes, live, created=created, replace=replace, exempt=self._exempt
+        )
         if again.action in (step.action, UndoAction.REPLACE, UndoAction.FINISH):
             for each in self._save([again]):
                 self._apply_step(each, attempts)

@@ -85,7 +85,10 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
 def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
     if change.entry.uid != get_uid(step.live):
         return UndoState.GONE
-    if step.place.qualified_resource in DATA_HOLDING_KINDS:
+    if (
+        step.place.qualified_resource in DATA_HOLDING_KINDS
+        or StepCause.NEW_WITH_DATA in step.causes
+    ):
         return UndoState.MAY_HOLD_DATA
     return UndoState.NEEDS_CREATED
 

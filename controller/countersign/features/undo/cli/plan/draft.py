@@ -49,7 +49,10 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
     cluster = context.cluster
     options = context.options
     live = try_reading_live_objects(cluster, (change.entry.place for change in changes))
-    steps = plan_undo(changes, live, created=options.created, replace=options.replace)
+    exempt = context.reader.store.exempt_finalizers
+    steps = plan_undo(
+        changes, live, created=options.created, replace=options.replace, exempt=exempt
+    )
     steps = list(map(identify_release, steps))
     new_revisions = {step.release: step for step in select_new_revisions(steps)}
     for release, revision in new_revisions.items():

@@ -24,7 +24,7 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
-from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS, is_custom_resource_group
+from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import (
     JsonObject,
     copy_json,
@@ -269,14 +269,14 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
     unless it is a revision.
 
     With `--created`, objects.py has put an obstacle on each new object that it leaves in place,
-    which would make `undo` exit with 1. That obstacle is cleared in two cases. One of the
-    `DATA_HOLDING_KINDS`, such as a PVC, is meant to outlast the revert, so it gets only a note.
+    which would make `undo` exit with 1. That obstacle is cleared in two cases. An object that
+    may hold data, such as a PVC, is meant to outlast the revert, so it gets only a note.
     And an object that is deleted here is no longer left in place.
     """
     if step.wanted or not step.live or step.action is not UndoAction.STAYS:
         return step
     place = step.place
-    if place.qualified_resource in DATA_HOLDING_KINDS:
+    if StepCause.NEW_WITH_DATA in step.causes:
         return step._replace(notes=[StepCause.NEW_WITH_DATA.of()], obstacles=())
     if not (step.is_new_and_untouched or step.revision):
         return step

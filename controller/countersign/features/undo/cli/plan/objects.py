@@ -52,6 +52,7 @@ def plan_undo(
     *,
     created: bool = False,
     replace: bool = False,
+    exempt: Sequence[str] = (),
 ) -> list[UndoStep]:
     """Plan one step for each object name, the most recently changed first."""
     steps = []
@@ -69,7 +70,9 @@ def plan_undo(
         document = get_document(found)
         stored = select_changes_persisted_by_api_server(group, document)
         if selected := [change for change in stored if change.selected]:
-            steps.append(plan_undo_step(selected, document, created=created, replace=replace))
+            steps.append(
+                plan_undo_step(selected, document, created=created, replace=replace, exempt=exempt)
+            )
     return steps
 
 
@@ -91,11 +94,12 @@ def plan_undo_step(
     *,
     created: bool = False,
     replace: bool = False,
+    exempt: Sequence[str] = (),
 ) -> UndoStep:
     """`changes` are the object's stored changes, the oldest first.
 
     With `created`, also delete an object that they created. With `replace`, also replace an object
-    that somebody else has created under its name.
+    that somebody else has created under its name. `exempt` is the Helm value `exemptFinalizers`.
     """
     place = changes[-1].entry.place
     pending = [each for each in changes if not each.is_fully_undone]
@@ -103,7 +107,7 @@ def plan_undo_step(
     step = UndoStep(UndoAction.NOTHING, place, pending, {}, live, deletions=deletions)
     try:
         step = _set_aside(step, find_unrestored_copies(changes, created=created))
-        step = _choose_action(step, created=created, replace=replace)
+        step = _choose_action(step, exempt, created=created, replace=replace)
     except MALFORMED_DATA_ERRORS:
         return step.skip(StepCause.MALFORMED.of())
     if step.action is not UndoAction.NOTHING:
@@ -127,7 +131,9 @@ def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep
     return step._replace(changes=changes, unrestored=unrestored)
 
 
-def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
+def _choose_action(
+    step: UndoStep, exempt: Sequence[str], *, created: bool, replace: bool
+) -> UndoStep:
     if any(change.entry.lost == NAME_TOO_LONG for change in step.changes):
         # It may exist under its whole name.
         return step.skip(StepCause.COPY_LOST.of(NAME_TOO_LONG), action=UndoAction.CANNOT)
@@ -143,7 +149,7 @@ def _choose_action(step: UndoStep, *, created: bool, replace: bool) -> UndoStep:
         return step
     if rewind.is_new:
         return _plan_removal(
-            step._replace(is_new_and_untouched=rewind.is_untouched), created=created
+            step._replace(is_new_and_untouched=rewind.is_untouched), exempt, created=created
         )
     if step.live:
         return plan_revert(_aim_at(step, rewind.current), replace=replace)
@@ -195,13 +201,17 @@ def changes_pod_security(namespace: UndoStep, workload: UndoStep) -> bool:
     return bool(namespace.wanted) and old != current
 
 
-def _plan_removal(step: UndoStep, *, created: bool) -> UndoStep:
+def _plan_removal(step: UndoStep, exempt: Sequence[str], *, created: bool) -> UndoStep:
     """Plans the step for an object that the selected changes created.
 
-    It is deleted only with `created`, and only if its kind holds no data and nobody else has
+    It is deleted only with `created`, and only if it stands for no data and nobody else has
     changed it. If it stays although `created` asked to delete it, the reason is an obstacle.
     """
-    if step.place.qualified_resource in DATA_HOLDING_KINDS:
+    from countersign.api.finalizers import list_protecting_finalizers  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.api.types import GroupResource  # noqa: PLC0415  # Likewise
+
+    kind = GroupResource(step.place.group, step.place.resource)
+    if str(kind) in DATA_HOLDING_KINDS or list_protecting_finalizers(kind, step.live, exempt):
         why = StepCause.NEW_WITH_DATA
     elif not created:
         why = StepCause.NEW

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from countersign.api.history import NAME, get_history_namespace
-from countersign.api.names import LABEL_HISTORY
+from countersign.api.names import ANNOTATION_EXEMPT_FINALIZERS, LABEL_HISTORY
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.kube.document import get_string
@@ -16,6 +16,8 @@ class HistoryStore(NamedTuple):
     is_installed: bool = False
     """It is false if a rollback to a chart without the history has left only the entries behind."""
     is_on: bool = False
+    exempt_finalizers: tuple[str, ...] = ()
+    """The Helm value `exemptFinalizers`."""
 
     @property
     def namespace(self) -> str:
@@ -39,8 +41,10 @@ def find_history_store(cluster: KubectlClient) -> HistoryStore:
     binding = get_object_or_empty(cluster, path)
     if not binding:
         return HistoryStore()
+    exempt = get_string(binding, "metadata", "annotations", ANNOTATION_EXEMPT_FINALIZERS)
     return HistoryStore(
         get_operator_namespace(binding),
         is_installed=True,
         is_on=get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on",
+        exempt_finalizers=tuple(exempt.split()),
     )

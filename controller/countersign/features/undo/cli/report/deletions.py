@@ -115,7 +115,8 @@ def find_deletion_time(
     own = (entry for entry in entries if entry.uid == record.target_uid)
     recorded = [entry.at for entry in own if record.includes(entry)]
     released = filter(None, (get_release_time(volumes.get(name)) for name in record.volume_names))
-    return min(recorded, default=None) or max(released, default=None)
+    # Earlier attempts were denied.
+    return max(recorded, default=None) or max(released, default=None)
 
 
 def describe_time_since_deletion(

@@ -1,0 +1,102 @@
+"""Says what does not return with a custom resource, because its controller may have deleted it."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS
+from countersign.api.finalizers import list_protecting_finalizers
+from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
+from countersign.api.protected_kinds import may_have_operator
+from countersign.api.types import GroupResource
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_volume_name
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.kube.document import get_mapping, get_owner_uids
+from countersign.kube.words import format_truncated_list
+
+_MAX_LISTED: Final = 5
+_REMEDY: Final = "Check the data, and restore it from your own backups if it is gone."
+
+
+def find_data_left_to_controllers(
+    context: Context, wanted: HistoryFilter, plan: Plan
+) -> Iterator[UndoFinding]:
+    """A bare manifest is a failure only if it is the named or the approved target."""
+    returning = list(filter(_returns, plan.steps))
+    owners = _find_owners_of_workloads_and_disks(returning, plan)
+    names_by_failure: dict[bool, list[str]] = defaultdict(list)
+    for step in plan.steps:
+        copy = get_mapping(step.deletions[-1].body, "object") if step.deletions else None
+        if not list_protecting_finalizers(
+            _get_kind(step), copy, context.reader.store.exempt_finalizers
+        ):
+            continue
+        name = plan.names.describe(step.place)
+        is_failure = owners.isdisjoint(step.old_uids) and _is_target(step, wanted, plan)
+        if _returns(step):
+            names_by_failure[is_failure].append(name)
+        elif is_failure and StepCause.WOULD_RUN_AGAIN in step.causes:
+            description = f"Neither {name} nor its data returns, and its controller may have deleted that data."
+            yield UndoFinding(name, FindingCause.DATA_LOST, description, _REMEDY, is_failure)
+
+    for is_failure, names in sorted(names_by_failure.items()):
+        subject = format_truncated_list(sorted(names), _MAX_LISTED)
+        opening = "Only" if is_failure else "Warning: only"
+        description = f"{opening} the manifest returns for {subject}. Its controller may have deleted what it stood for, such as a cloud database, and may create an empty one."
+        yield UndoFinding(subject, FindingCause.ONLY_MANIFEST, description, _REMEDY, is_failure)
+    if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
+        description = "Warning: a disk returns as its operator left it, which may be empty."
+        yield UndoFinding("", FindingCause.OPERATED_DISK, description, _REMEDY)
+
+
+def _get_kind(step: UndoStep) -> GroupResource:
+    return GroupResource(step.place.group, step.place.resource)
+
+
+def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
+    kind = _get_kind(step)
+    if not may_have_operator(kind) or kind in GITOPS_KINDS:
+        return False
+    return kind in DATA_OWNERS or not owners.isdisjoint(step.old_uids)
+
+
+def _returns(step: UndoStep) -> bool:
+    """An object that somebody else has created again counts too, since its data is just as gone."""
+    if not (step.wanted and step.deletions):
+        return False
+    return step.writes or step.action is UndoAction.NOTHING
+
+
+def _is_disk(step: UndoStep) -> bool:
+    return step.is_claim and bool(get_volume_name(step.wanted))
+
+
+def _is_target(step: UndoStep, wanted: HistoryFilter, plan: Plan) -> bool:
+    entries = [deletion.entry for deletion in step.deletions]
+    if wanted.names and any(map(wanted.matches_entry, entries)):
+        return True
+    has_record = any(record.target_uid in step.old_uids for record in plan.records)
+    return has_record or any(entry.is_approved for entry in entries)
+
+
+def _find_owners_of_workloads_and_disks(steps: Sequence[UndoStep], plan: Plan) -> set[str]:
+    """The UIDs of their direct and indirect owners, and of the targets that retained the disks."""
+    volumes = {get_volume_name(step.wanted) for step in steps if _is_disk(step)}
+    owners = {record.target_uid for record in plan.records if volumes & set(record.volume_names)}
+    by_uid = {uid: step for step in steps for uid in step.old_uids}
+    pending = [
+        step
+        for step in steps
+        if _is_disk(step) or step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ())
+    ]
+    while pending:
+        for uid in set(get_owner_uids(pending.pop().wanted)) - owners:
+            owners.add(uid)
+            if uid in by_uid:
+                pending.append(by_uid[uid])
+    return owners
