@@ -13,6 +13,7 @@ from dataclasses import replace
 from datetime import timedelta
 from itertools import product
 from typing import Any
+from unittest.mock import AsyncMock
 
 from countersign.api.history import NAME as HISTORY
 from countersign.api.history import get_history_namespace
@@ -52,6 +53,7 @@ _WEBHOOKS = {
         "agents-scaling": "An agent scales a Deployment to zero, outside `kube-system`.",
         "agents-scaling-system": "An agent scales a Deployment in `kube-system` to zero. It fails open so that Gardener can hibernate the cluster.",
         "agents-(credentials|data|escalation)": "An agent sends a request that matches an [agent rule](../reference/protected-kinds.md#agent-rules).",
+        "agents-finalizers-N": "An agent removes a [protecting finalizer](../reference/decision-rules.md#custom-resources-with-finalizers), or gives its object an owner.",
         "agents-pods": "An agent runs `exec` or `attach`.",
         "agents-access-N-N": "An agent writes in a namespace whose environment has [`agentWrites`](../administration/approve-agent-access.md).",
         "people(-inside)?": "A person makes a protected change, where `protectFrom` is `People` or `Everyone`.",
@@ -69,6 +71,7 @@ _WEBHOOKS = {
         "people": "A person writes in a namespace where people's requests require approval.",
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
+        "operators": "A ServiceAccount deletes an object [beside an approved deletion](../reference/change-history.md#what-an-operator-deletes).",
         "aside": "A person changes an object with the label [`put-aside`](../reference/labels.md#used-internally), under the field manager of `undo`. The object must be saved first. On Gardener, this webhook fails open.",
         "aside-deletions": "A person deletes an object with the label `put-aside`.",
         "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
@@ -157,6 +160,7 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
             cloud_accounts=(DEPLOYER,),
             record_deletions=RecordDeletions.ALWAYS,
             keep_deleted=timedelta(days=7),
+            exclude=("shop",),
         ),
         replace(
             build_environment("trial"),
@@ -170,7 +174,12 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
         ),
     )
     for mutating, upgrading in product((True, False), repeat=2):
-        site = replace(hardened.SITE, mutating=mutating, older_webhooks=upgrading)
+        site = replace(
+            hardened.SITE,
+            mutating=mutating,
+            older_webhooks=upgrading,
+            custom_groups=("example.com",),
+        )
         compiled = build_admission_objects(site, identities, environments, (build_person("bob"),))
         yield from (
             each.body for each in (*compiled, *build_fallback_policies_for_webhooks(compiled[-1]))
@@ -191,6 +200,7 @@ def _reconcile_history_webhooks(snapshot: Snapshot) -> Mapping[str, Any]:
     reconciler = operator.history_webhook
     reconciler._get_cluster_config = lambda: hardened.SITE
     reconciler._classify_approved_deletions = lambda *_: (set(), deletions, deletions)
+    reconciler._operator_scope.update = AsyncMock(return_value=frozenset({"shop"}))
     operator.reconcile_once(reconciler, snapshot)
     return world.objects[f"{get_collection_path('ValidatingWebhookConfiguration')}/{HISTORY}"]
 

@@ -15,6 +15,7 @@ from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.grantable import GRANTABLE
 from countersign.api.data_owners import DATA_OWNERS, NAMESPACE_OWNER_KINDS
 from countersign.api.deletion_triggers import ANY, DELETION_TRIGGERS
+from countersign.api.finalizers import HARMLESS_FINALIZERS
 from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import GroupResource
 from countersign.rbac.bypasses import BYPASSES, BlockedBy, Bypass
@@ -102,6 +103,9 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield "\n## Owners of data\n"
     yield "Deleting an object of these kinds makes its controller delete data, so it requires approval like the data itself. Countersign also [finds other owners](decision-rules.md#owners-of-data) by their `ownerReferences`.\n"
     yield from (f"- `{kind}`" for kind in sorted(DATA_OWNERS, key=lambda kind: kind.group))
+    yield "\n## Exempt finalizers\n"
+    yield "An agent [needs approval](decision-rules.md#custom-resources-with-finalizers) to delete any other custom resource that has a finalizer. These finalizers do not count, and you can [exempt more](../administration/choose-protection.md#exempt-a-finalizer).\n"
+    yield from (f"- `{name}`" for name in sorted(HARMLESS_FINALIZERS))
     yield "\n## Labels and annotations that delete\n"
     yield "An agent [needs approval](decision-rules.md#deletions-by-other-tools) to set a value that deletes, or to take away one that spares.\n"
     yield "| Tool | Label or annotation | Deletes | Spares |\n|---|---|---|---|"

@@ -50,11 +50,14 @@ A StatefulSet that deletes its PVCs:
 - set persistentVolumeClaimRetentionPolicy to Retain
 - Agents may not set a StatefulSet's persistentVolumeClaimRetentionPolicy to Delete
 - Scaling down would delete PVCs of this StatefulSet without approval
+A custom resource that Countersign may not read:
+- but no change request can be opened
 Fields that delete data:
 - Agents may not add ownerReferences to existing objects, or to new objects that hold data
 - Agents may not create a protected object with this owner
 - Agents may not put ownerReferences into volumeClaimTemplates
 - Agents may not remove finalizers that protect data
+- Agents may not remove this custom resource's finalizers
 - Agents may not make a PersistentVolume delete its disk
 - Agents may not change which PVC a PersistentVolume is bound to
 - Agents may not write the label or annotation kube-countersign.dev/kept
