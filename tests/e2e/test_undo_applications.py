@@ -272,5 +272,8 @@ def test_undo_never_finishes_the_destruction(
         if {"crd", "unreadable kind"} <= story:
             copied.remove(application.database)
         else:
-            assert {ran.code for ran in answers} == {0}
+            # A database that was deleted alone returns with no workload or disk.
+            for ran in answers:
+                is_bare = "database" in story and "Only the manifest returns" in ran.text
+                assert ran.code == int(is_bare)
         assert read_objects(api, copied).keys() == copied

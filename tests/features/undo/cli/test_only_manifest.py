@@ -24,13 +24,14 @@ def exempt(shop, names):
     binding["metadata"]["annotations"][ANNOTATION_EXEMPT_FINALIZERS] = names
 
 
-def test_named_object_fails_before_the_question_and_in_a_dry_run(shop):
+def test_named_object_fails_in_a_dry_run_before_the_question_and_in_a_second_run(shop):
     ledger = create(shop)
     delete(shop, ledger)
     assert shop.undo("shop/orders", dry_run=True) == 1
     assert shop.undo("shop/orders", answers=["y"]) == 1
     assert shop.shown.index(ONLY_MANIFEST) < shop.shown.index("[y/N]")
     assert shop.read(ledger)
+    assert (shop.undo("shop/orders"), ONLY_MANIFEST in shop.shown) == (1, True)
 
 
 def test_object_that_gitops_has_created_again_has_still_lost_its_data(shop):
@@ -44,8 +45,9 @@ def test_approved_target_fails_however_it_is_selected(shop, is_named):
     ledger = create(shop)
     record = shop.approve_deletion(ledger)
     shop.delete(ledger)
-    assert (shop.undo(record) if is_named else shop.undo()) == 1
-    assert ONLY_MANIFEST in shop.shown
+    for _ in range(2):
+        assert (shop.undo(record) if is_named else shop.undo()) == 1
+        assert ONLY_MANIFEST in shop.shown
 
 
 @pytest.mark.parametrize(("is_owned", "status"), [(True, 0), (False, 1)])
@@ -56,7 +58,7 @@ def test_only_its_own_workload_makes_it_a_warning(shop, is_owned, status):
     delete(shop, ledger)
     delete(shop, between, COLLECTOR)
     delete(shop, web)
-    assert shop.undo("shop/orders", "shop/web") == status
+    assert [shop.undo("shop/orders", "shop/web") for _ in range(2)] == [status] * 2
     assert shop.read(web)
     assert ONLY_MANIFEST in shop.shown
 
@@ -109,6 +111,14 @@ def test_operators_disk_gets_a_warning(shop, has_disk):
         delete_claim(shop, listed_by=record)
     assert shop.undo(record) == 0
     assert ("as its operator left it" in shop.shown) == has_disk
+
+
+def test_approved_target_whose_disk_returns_fails_in_no_run(shop):
+    ledger = create(shop)
+    record = shop.approve_deletion(ledger)
+    shop.delete(ledger)
+    delete_claim(shop, listed_by=record)
+    assert [shop.undo(record), shop.undo(record)] == [0, 0]
 
 
 def test_named_snapshot_fails_because_not_even_its_manifest_returns(shop):

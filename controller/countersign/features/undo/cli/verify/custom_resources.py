@@ -15,8 +15,9 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
-from countersign.kube.document import get_mapping, get_owner_uids
+from countersign.kube.document import JsonObject, get_mapping, get_owner_uids
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
@@ -28,16 +29,14 @@ def find_data_left_to_controllers(
 ) -> Iterator[UndoFinding]:
     """A bare manifest is a failure only if it is the named or the approved target."""
     returning = list(filter(_returns, plan.steps))
-    owners = _find_owners_of_workloads_and_disks(returning, plan)
+    owners = _find_owners_of_workloads_and_disks(returning, context.records)
     names_by_failure: dict[bool, list[str]] = defaultdict(list)
+    exempt = context.reader.store.exempt_finalizers
     for step in plan.steps:
-        copy = get_mapping(step.deletions[-1].body, "object") if step.deletions else None
-        if not list_protecting_finalizers(
-            _get_kind(step), copy, context.reader.store.exempt_finalizers
-        ):
+        if not list_protecting_finalizers(_get_kind(step), _get_copy(step), exempt):
             continue
         name = plan.names.describe(step.place)
-        is_failure = owners.isdisjoint(step.old_uids) and _is_target(step, wanted, plan)
+        is_failure = owners.isdisjoint(step.old_uids) and _is_target(step, wanted, context.records)
         if _returns(step):
             names_by_failure[is_failure].append(name)
         elif is_failure and StepCause.WOULD_RUN_AGAIN in step.causes:
@@ -58,6 +57,11 @@ def _get_kind(step: UndoStep) -> GroupResource:
     return GroupResource(step.place.group, step.place.resource)
 
 
+def _get_copy(step: UndoStep) -> JsonObject:
+    """The object as it was deleted. Unlike `wanted`, a second run of the command has it too."""
+    return get_mapping(step.deletions[-1].body, "object") if step.deletions else {}
+
+
 def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
     kind = _get_kind(step)
     if not may_have_operator(kind) or kind in GITOPS_KINDS:
@@ -66,28 +70,30 @@ def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
 
 
 def _returns(step: UndoStep) -> bool:
-    """An object that somebody else has created again counts too, since its data is just as gone."""
-    if not (step.wanted and step.deletions):
-        return False
-    return step.writes or step.action is UndoAction.NOTHING
+    """An object that is already back counts too, since its data is just as gone."""
+    return step.is_back or bool(
+        step.deletions and step.writes and step.action is not UndoAction.DELETE
+    )
 
 
 def _is_disk(step: UndoStep) -> bool:
-    return step.is_claim and bool(get_volume_name(step.wanted))
+    return step.is_claim and bool(get_volume_name(_get_copy(step)))
 
 
-def _is_target(step: UndoStep, wanted: HistoryFilter, plan: Plan) -> bool:
+def _is_target(step: UndoStep, wanted: HistoryFilter, records: Sequence[DeletionRecord]) -> bool:
     entries = [deletion.entry for deletion in step.deletions]
     if wanted.names and any(map(wanted.matches_entry, entries)):
         return True
-    has_record = any(record.target_uid in step.old_uids for record in plan.records)
+    has_record = any(record.target_uid in step.old_uids for record in records)
     return has_record or any(entry.is_approved for entry in entries)
 
 
-def _find_owners_of_workloads_and_disks(steps: Sequence[UndoStep], plan: Plan) -> set[str]:
+def _find_owners_of_workloads_and_disks(
+    steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
+) -> set[str]:
     """The UIDs of their direct and indirect owners, and of the targets that retained the disks."""
-    volumes = {get_volume_name(step.wanted) for step in steps if _is_disk(step)}
-    owners = {record.target_uid for record in plan.records if volumes & set(record.volume_names)}
+    volumes = {get_volume_name(_get_copy(step)) for step in steps if _is_disk(step)}
+    owners = {record.target_uid for record in records if volumes & set(record.volume_names)}
     by_uid = {uid: step for step in steps for uid in step.old_uids}
     pending = [
         step
@@ -95,7 +101,7 @@ def _find_owners_of_workloads_and_disks(steps: Sequence[UndoStep], plan: Plan) -
         if _is_disk(step) or step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ())
     ]
     while pending:
-        for uid in set(get_owner_uids(pending.pop().wanted)) - owners:
+        for uid in set(get_owner_uids(_get_copy(pending.pop()))) - owners:
             owners.add(uid)
             if uid in by_uid:
                 pending.append(by_uid[uid])
