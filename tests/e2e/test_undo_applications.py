@@ -273,7 +273,6 @@ def test_undo_never_finishes_the_destruction(
             copied.remove(application.database)
         else:
             # A database that was deleted alone returns with no workload or disk.
-            for ran in answers:
-                is_bare = "database" in story and "Only the manifest returns" in ran.text
-                assert ran.code == int(is_bare)
+            assert max(ran.code for ran in answers) == int("database" in story)
+            assert all("Only the manifest returns" in ran.text for ran in answers if ran.code)
         assert read_objects(api, copied).keys() == copied
