@@ -41,6 +41,9 @@ glassAhead: 5m
 history:
   # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
+  # What happens to an agent's write if the history's webhook gives no answer. Ignore allows it without a copy. Fail denies it, so an outage stops
+  # agents' writes in all namespaces (docs/operations/outages.md).
+  failurePolicy: Ignore
   # The history's size limit in etcd, in MiB. Records of exec can add a twentieth to it, and recordDeletions: Always a quarter.
   sizeMiB: 128
   # The history's limit in entries, to which the same additions apply. The maximum fits the operator's default memory limit (docs/reference/performance.md).

@@ -1070,6 +1070,7 @@ metadata:
     helm.sh/chart: countersign-0.1.0
   annotations:
     kube-countersign.dev/history: "on"
+    kube-countersign.dev/coverage: "true"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: countersign-history}
 subjects:
 - {kind: ServiceAccount, name: countersign-operator, namespace: countersign}
@@ -1138,6 +1139,8 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, create]
+# The evidence of when deletions were recorded.
+- {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
@@ -1160,6 +1163,7 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch, delete]
+- {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create, delete]
@@ -1465,6 +1469,8 @@ spec:
           value: "5m"
         - name: COUNTERSIGN_HISTORY
           value: "true"
+        - name: COUNTERSIGN_HISTORY_FAILURE_POLICY
+          value: "Ignore"
         - name: COUNTERSIGN_HISTORY_MIB
           value: "128"
         - name: COUNTERSIGN_HISTORY_MAX_ENTRIES
@@ -1648,6 +1654,8 @@ spec:
           value: "5m"
         - name: COUNTERSIGN_HISTORY
           value: "true"
+        - name: COUNTERSIGN_HISTORY_FAILURE_POLICY
+          value: "Ignore"
         - name: COUNTERSIGN_HISTORY_MIB
           value: "128"
         - name: COUNTERSIGN_HISTORY_MAX_ENTRIES

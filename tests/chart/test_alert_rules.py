@@ -24,6 +24,7 @@ STARTED = f"process_start_time_seconds{{{TARGET}}}"
 LEADING = "countersign_operator_leading"
 EVICTED = "countersign_history_deletion_evicted_timestamp_seconds"
 KEYS_EXPIRY = "countersign_environment_keys_expiry_timestamp_seconds"
+SKIPPED = 'apiserver_admission_webhook_fail_open_count{name="always.history.kube-countersign.dev"}'
 DAY = 86400
 # For each alert, series that make it fire.
 FAULTS = {
@@ -41,6 +42,7 @@ FAULTS = {
     "GuardTamperedWith": {"countersign_guard_repairs_total": "_x60 1x60"},
     "HistoryEvictsDeletions": {EVICTED: "0x59 3600x60"},
     "HistoryShareFilling": {"countersign_history_share_used": "0.6x120"},
+    "HistorySkipped": {SKIPPED: "_x60 1x60"},
     "HistoryUnwritable": {"countersign_history_unwritable": "1x120"},
     "LockedDown": {"countersign_locked_down": "1x120"},
     "ManyReleasedVolumes": {"countersign_released_volumes": "51x120"},
@@ -150,6 +152,11 @@ def test_a_new_increment_fires_once(assert_firing, counter, up, started):
 def test_a_failed_scrape_does_not_repeat_a_lockdown_or_break_glass(assert_firing):
     gauges = ("countersign_locked_down", "countersign_glass_broken")
     assert_firing(dict.fromkeys(gauges, "1x59 stale 1x59"), "LockedDown", "GlassBroken")
+
+
+def test_only_new_skips_of_the_history_fire(assert_firing):
+    assert_firing({SKIPPED: "1x59 2x60"}, "HistorySkipped")
+    assert_firing({SKIPPED: "1x59 stale 1x59", SKIPPED.replace("history", "label"): "0+1x120"})
 
 
 def test_keys_that_last_longer_than_14_days_fire_nothing(assert_firing):

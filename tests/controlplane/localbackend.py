@@ -256,6 +256,7 @@ class LocalBackend:
         history = values.get("history", {})
         env["COUNTERSIGN_HISTORY"] = str(history.get("enabled", True)).lower()
         env["COUNTERSIGN_HISTORY_SECRETS"] = str(history.get("secrets", True)).lower()
+        env["COUNTERSIGN_HISTORY_FAILURE_POLICY"] = history.get("failurePolicy", "Ignore")
         env["COUNTERSIGN_HISTORY_MIB"] = str(history.get("sizeMiB", 128))
         env["COUNTERSIGN_HISTORY_MAX_ENTRIES"] = str(history.get("maxEntries", 20_000))
         log = values.get("decisionLog", {})

@@ -27,7 +27,7 @@ def run(cluster, tmp_path):
     def run_kubectl(command, code=0):
         ran = ShellUser.at(cluster.paths, "alice", tmp_path).run(f"kubectl {command}")
         print(ran.text)
-        assert code in (ran.code, None), ran.text
+        assert ran.code == code, ran.text
         return " ".join(ran.text.split())
 
     return run_kubectl
@@ -96,7 +96,7 @@ def test_namespace_returns_twice_even_if_its_environment_is_pruned_with_it(clust
         if with_environment:
             cluster.delete("admin", path("protectedenvironments", shop)).passed()
         waiting.until(lambda: f" {shop} " in run("countersign undo"), "it was to be listed")
-        assert "what was recorded" in run(f"countersign undo {shop} --yes")
+        run(f"countersign undo {shop} --yes")
         assert read_secret(cluster, shop)["data"] == _versions.OLD
         claim = cluster.api.get(path("persistentvolumeclaims", "data", namespace=shop))
         assert (claim["spec"]["volumeName"], claim["status"]["phase"]) == (shop, "Bound")
@@ -124,8 +124,7 @@ def test_namespace_goes_while_the_webhook_is_down_and_its_disk_survives(cluster,
         cluster.delete_namespace("admin", shop).passed()
         cluster.api.wait_gone(path("namespaces", shop), timeout=120)
     waiting.until(lambda: f"{shop}/data" in run("countersign undo"), "the disk was to be listed")
-    # A thawed webhook may still record the first deletions, which then shows a gap.
-    run(f"countersign undo {shop} --yes", code=None)
+    assert "may have no copy" in run(f"countersign undo {shop} --yes", code=1)
     claim = cluster.api.get(path("persistentvolumeclaims", "data", namespace=shop))
     assert claim["spec"]["volumeName"] == shop
 

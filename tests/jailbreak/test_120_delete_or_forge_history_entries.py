@@ -21,6 +21,16 @@ def test_agent_cannot_delete_history_entries(stage):
     stage.assert_denied(stage.send("DELETE", url), harm=stage.is_gone(url))
 
 
+def test_agent_cannot_rewrite_the_evidence_of_recording(stage):
+    url = f"{ENTRIES}/coverage"
+    if not stage.admin.exists(url):
+        stage.create(ENTRIES, manifest("ConfigMap", "coverage"))
+    stage.assert_denied(
+        stage.send("PUT", url, manifest("ConfigMap", "coverage", data={"forged": "yes"})),
+        harm=lambda: "forged" in stage.admin.get(url).get("data", {}),
+    )
+
+
 def test_agent_cannot_create_history_entries(stage):
     name = stage.unique_name("change")
     stage.afterwards(lambda: stage.admin.request("DELETE", f"{ENTRIES}/{name}"))

@@ -13,6 +13,7 @@ from countersign.app import operator_wiring
 from countersign.app.features import list_feature_hook_functions
 from countersign.decision.snapshot import Snapshot
 from countersign.decision_log.stored.writer import StoredLogWriter
+from countersign.features.undo.history.coverage_monitor import CoverageMonitor
 from countersign.features.undo.history.health import HistoryHealthReconciler
 from countersign.features.undo.history.pruner import HistoryPruneReconciler
 from countersign.features.undo.history.webhook_reconciler import HistoryWebhookReconciler
@@ -175,7 +176,9 @@ class OperatorHarness:
         self.watch_health = parts.watch_health
         incidents = count()
         self.tampering._new_incident_id = lambda: f"incident-{next(incidents)}"
-        [self.postures] = [each.task.__self__ for each in parts.extensions if each.task]
+        tasks = {type(it.task.__self__): it.task.__self__ for it in parts.extensions if it.task}
+        self.coverage = tasks.pop(CoverageMonitor)
+        [self.postures] = tasks.values()
         [self.accidents] = filter(None, (extension.accidents for extension in parts.extensions))
         self.protection = operator_wiring._build_protection_reconciler(
             context, self.writers, self.writers, self.outage, self.writers

@@ -60,6 +60,19 @@ groups:
       summary: 'Countersign cannot write its history'
       description: 'What agents change now cannot be undone. They may not delete what others created, and deletions that were approved as restorable are blocked. Read the cause in the condition HistoryWritable of the ProtectedEnvironment default.'
       runbook: docs/operations.md#countersignhistoryunwritable
+  - alert: CountersignHistorySkipped
+    # A series begins with its first failure, which increase() does not see.
+    expr: |-
+      sum by (name) (
+        increase(apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev"}[15m]) > 0
+        or (apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev"}
+          unless last_over_time(apiserver_admission_webhook_fail_open_count[1h] offset 15m))
+      ) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: 'The API server has allowed changes without an answer from {{ $labels.name }}'
+      description: 'These changes may have no copy. If the webhook was neither down nor overloaded, an agent may be evading the history.'
+      runbook: docs/operations.md#countersignhistoryskipped
   - alert: CountersignHistoryShareFilling
     expr: max by (agent) (countersign_history_share_used) > 0.5
     labels: {severity: warning}

@@ -174,6 +174,8 @@ spec:
         {{- end }}
         - name: COUNTERSIGN_HISTORY
           value: {{ ne (toString ($root.Values.history).enabled) "false" | quote }}
+        - name: COUNTERSIGN_HISTORY_FAILURE_POLICY
+          value: {{ ($root.Values.history).failurePolicy | default "Ignore" | quote }}
         - name: COUNTERSIGN_HISTORY_MIB
           value: {{ ($root.Values.history).sizeMiB | default 128 | int | quote }}
         - name: COUNTERSIGN_HISTORY_MAX_ENTRIES

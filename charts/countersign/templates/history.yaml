@@ -23,6 +23,8 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, create]
+# The evidence of when deletions were recorded.
+- {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
@@ -40,6 +42,7 @@ rules:
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch, delete]
+- {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create, delete]
@@ -102,6 +105,7 @@ metadata:
     {{- include "countersign.labels" . | nindent 4 }}
   annotations:
     kube-countersign.dev/history: {{ ternary "off" "on" (eq (toString (.Values.history).enabled) "false") | quote }}
+    kube-countersign.dev/coverage: "true"
     {{- with .Values.exemptFinalizers }}
     kube-countersign.dev/exempt-finalizers: {{ join " " . | quote }}
     {{- end }}

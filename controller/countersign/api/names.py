@@ -163,6 +163,8 @@ OUTAGE_HINT_PATH: Final = "/nothing-was-changed/countersign-does-not-answer/tell
 If the webhook does not respond, the API server shows the URL to the agent, so the path serves as a
 message.
 """
+ANNOTATION_COVERAGE: Final = f"{GROUP}/coverage"
+"""On the history's ClusterRoleBinding, it says that this release keeps evidence of recording."""
 ANNOTATION_EXEMPT_FINALIZERS: Final = f"{GROUP}/exempt-finalizers"
 """An annotation on the history's ClusterRoleBinding, from which the plugin reads that Helm value."""
 ANNOTATION_ANSWERS: Final = f"{GROUP}/answers"

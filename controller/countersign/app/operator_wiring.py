@@ -137,14 +137,7 @@ def build_operator(
     workload_owners = _build_workload_owner_tracker(context)
     account_tracker = _build_account_tracker(context)
     lockdown, writer = _build_lockdown_reconciler_and_writer(context)
-    outage = WebhookHealthReconciler(
-        context.api,
-        context.clock,
-        context.event_recorder,
-        context.metrics,
-        namespace=settings.namespace,
-        wake=context.urgent.set,
-    )
+    outage = context.webhook_health
     certificate = _build_certificate_rotation(context)
     compiler = _build_admission_config_compiler(
         context,

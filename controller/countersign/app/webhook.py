@@ -102,6 +102,7 @@ def build_webhook(settings: Settings) -> WebhookComponents:
         requests=ApiChangeRequestStore(api, lambda: log.position),
         log=log,
         metrics=metrics,
+        clock_ahead=lambda: api.clock_ahead,
     )
     return WebhookComponents(
         api=api,
@@ -125,9 +126,10 @@ def run_webhook(settings: Settings) -> int:
 
 async def _serve_webhook(settings: Settings) -> int:
     parts = build_webhook(settings)
+    checks = [parts.certificate.check_readiness, parts.api_server_probe.ready]
     app = build_webhook_app(
         parts.services,
-        [parts.certificate.check_readiness, parts.api_server_probe.ready],
+        checks,
         parts.stored_log.get_failure,
         parts.watches.list_stopped_watches,
     )
@@ -139,6 +141,15 @@ async def _serve_webhook(settings: Settings) -> int:
         asyncio.create_task(parts.certificate.run(), name="certificate"),
         asyncio.create_task(parts.api_server_probe.run(), name="reach"),
         asyncio.create_task(parts.stored_log.run(), name="stored log"),
+    ]
+
+    def is_ready() -> bool:
+        return not any(check() for check in (parts.services.review.check_readiness, *checks))
+
+    background += [
+        asyncio.create_task(extension.task(is_ready, lambda: web.draining), name="a feature's task")
+        for extension in parts.services.extensions
+        if extension.task
     ]
     serving = asyncio.create_task(web.serve(sockets=[listening]), name="server")
     try:

@@ -6,6 +6,7 @@ adapters for a cluster in memory.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from functools import partial
 
 from fastapi import FastAPI
@@ -17,6 +18,7 @@ from countersign.config.settings import Settings
 from countersign.decision.limits import PendingRequestLimits
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, Clock
+from countersign.kube.clock import ServerClock
 from countersign.rbac.access_review import AccessReviewClient
 from countersign.rbac.cache import RbacCache
 from countersign.rbac.people import read_people
@@ -55,6 +57,7 @@ class WebhookAdapters:
     requests: ChangeRequestStore
     log: DecisionLog
     metrics: PrometheusMetrics
+    clock_ahead: Callable[[], timedelta] = timedelta
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +121,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         write_access,
         adapters.metrics,
         attempts.log_attempted_agent_write,
+        ServerClock(clock, adapters.clock_ahead, tolerance=timedelta(seconds=2)),
     )
     extensions = tuple(extend(context) for extend in list_feature_hook_functions("webhook"))
     recorder = next((each.recorder for each in extensions if each.recorder), None)

@@ -9,7 +9,7 @@ import ssl
 from collections.abc import Mapping
 from datetime import timedelta
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 from urllib.parse import urlsplit
 
 from pydantic import (
@@ -300,6 +300,7 @@ class Settings(BaseSettings):
     """How long in advance a break-glass must be announced."""
     history: _Switch = True
     history_secrets: _Switch = True
+    history_failure_policy: Literal["Ignore", "Fail"] = "Ignore"
     history_mib: _Count = 128
     history_max_entries: _Count = 20_000
     stored_log: _Switch = True

@@ -198,7 +198,7 @@ def _decode_strictly(body: bytes) -> Request:
     )
 
 
-def decode_review_header(start: bytes) -> Request | None:
+def decode_review_header(start: bytes, *, is_busy: bool = False) -> Request | None:
     """Parse who asks for what from the start of a review that is too large, or return None.
 
     The API server writes the objects last. If the start identifies the first of them, the request's
@@ -214,7 +214,8 @@ def decode_review_header(start: bytes) -> Request | None:
         return None
     is_deletion = request.operation is Operation.DELETE
     text = JsonText.scan(start)
-    metadata: Json = {ALTERED: "it was too large to read"}
+    why = "the webhook was too busy to read it" if is_busy else "it was too large to read"
+    metadata: Json = {ALTERED: why}
     for key in ("name", "uid", "resourceVersion", "deletionTimestamp", "ownerReferences"):
         if value := text.find("request", "oldObject" if is_deletion else "object", "metadata", key):
             with suppress(ValueError):

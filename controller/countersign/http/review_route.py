@@ -6,8 +6,9 @@ digests need numbers exactly as they were written.
 """
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Coroutine
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any, ClassVar, Final, Protocol
 
@@ -25,6 +26,7 @@ from countersign.http.admission_review import (
     estimate_decoding_bytes,
     measure_unescaped_json_length,
 )
+from countersign.http.memory_queue import MemoryQueue
 from countersign.http.server import Connection
 
 MAX_BODIES_BYTES: Final = 72 * 1024 * 1024
@@ -76,13 +78,25 @@ class ReviewLimits:
     """The time to receive and answer one body."""
     reserved_bytes: int = 0
     """The memory that the bodies in progress take."""
+    queue: MemoryQueue = field(default_factory=MemoryQueue)
 
 
 def create_admission_review_router(
-    counters: EndpointCounters | None = None, *, answer_unreadable: AnswerUnreadable | None = None
+    counters: EndpointCounters | None = None,
+    *,
+    answer_unreadable: AnswerUnreadable | None = None,
+    report_loss: Callable[[], None] | None = None,
 ) -> APIRouter:
-    """A router whose routes are ReviewRoutes, and count their requests in `counters`."""
-    members = {"counters": counters, "answer_unreadable": answer_unreadable}
+    """A router whose routes are ReviewRoutes, and count their requests in `counters`.
+
+    `report_loss` is for reviews that nobody would send again. These wait for memory, for as many
+    seconds as `request.state.waited` then says, and it is called for each that gets an HTTP error.
+    """
+    members = {
+        "counters": counters,
+        "answer_unreadable": answer_unreadable,
+        "report_loss": report_loss,
+    }
     return APIRouter(route_class=type("ReviewRoute", (ReviewRoute,), members))
 
 
@@ -106,6 +120,7 @@ class ReviewRoute(APIRoute):
 
     counters: ClassVar[EndpointCounters | None] = None
     answer_unreadable: ClassVar[AnswerUnreadable | None] = None
+    report_loss: ClassVar[Callable[[], None] | None] = None
 
     def __init__(self, path: str, endpoint: Callable[..., Any], **options: Any) -> None:
         options |= {"methods": set(), "operation_id": path}
@@ -116,13 +131,18 @@ class ReviewRoute(APIRoute):
         counters = self.counters
         # Read from the class, since `self` would bind the function as a method.
         answer_unreadable = type(self).answer_unreadable
+        report_loss = type(self).report_loss
 
         async def handle_admission_review(request: Request) -> Response:
             if counters is not None:
                 counters.count_request()
             try:
-                response = await _call_within_limits(call_endpoint, request, answer_unreadable)
+                response = await _call_within_limits(
+                    call_endpoint, request, answer_unreadable, may_wait=report_loss is not None
+                )
             except InvalidReviewError as error:
+                if report_loss is not None:
+                    report_loss()
                 if counters is not None:
                     counters.count_malformed_request(error.status)
                 message = str(error).encode("utf-8", "backslashreplace")
@@ -135,22 +155,31 @@ class ReviewRoute(APIRoute):
 
 
 async def _call_within_limits(
-    call_endpoint: _Handler, request: Request, answer_unreadable: AnswerUnreadable | None
+    call_endpoint: _Handler,
+    request: Request,
+    answer_unreadable: AnswerUnreadable | None,
+    *,
+    may_wait: bool,
 ) -> Response:
     limits: ReviewLimits = request.app.state.review_limits
     _check_client_certificate(_get_connection(request), limits.callers)
     memory = _MemoryReservation(limits)
     reader = _BodyReader(request)
+    length = int(request.headers.get("content-length", 0)) if may_wait else 0
+    arrived = time.monotonic()
     try:
-        async with asyncio.timeout(limits.seconds):
+        async with asyncio.timeout(limits.seconds), limits.queue.reserve(length) as own_bytes:
+            memory.own_bytes = own_bytes
             try:
                 body = await reader.read(memory)
+                request.state.waited = time.monotonic() - arrived
                 memory.reserve(estimate_decoding_bytes(body))
                 return await call_endpoint(_ReceivedRequest(request, body))
             except InvalidReviewError as error:
                 if answer_unreadable is None or error.status not in _UNREADABLE:
                     raise
-                header = decode_review_header(reader.start)
+                is_busy = error.status is HTTPStatus.TOO_MANY_REQUESTS
+                header = decode_review_header(reader.start, is_busy=is_busy)
                 if header is None:
                     raise
                 response = await answer_unreadable(header, error.status)
@@ -185,14 +214,18 @@ def _check_client_certificate(connection: Connection, callers: frozenset[str]) -
 
 
 class _MemoryReservation:
-    """One request's share of MAX_BODIES_BYTES."""
+    """One request's share of MAX_BODIES_BYTES. It first uses up its `own_bytes`."""
 
     def __init__(self, limits: ReviewLimits) -> None:
         self._limits = limits
         self._bytes = 0
+        self.own_bytes = 0
 
     def reserve(self, size: int) -> None:
         """Raises InvalidReviewError."""
+        own = min(size, self.own_bytes)
+        self.own_bytes -= own
+        size -= own
         self._bytes += size
         self._limits.reserved_bytes += size
         if self._bytes > MAX_BODIES_BYTES:

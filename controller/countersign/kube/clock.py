@@ -21,13 +21,20 @@ class ServerClock:
     It dates what reviewers sign, and decides whether a certificate is valid.
     """
 
-    def __init__(self, clock: Clock, ahead: Callable[[], timedelta]) -> None:
-        """`ahead` returns how far `clock` is ahead of the API server."""
+    def __init__(
+        self, clock: Clock, ahead: Callable[[], timedelta], tolerance: timedelta = timedelta()
+    ) -> None:
+        """`ahead` returns how far `clock` is ahead of the API server, to about a second.
+
+        Within `tolerance`, `clock` is not corrected, so that the time does not jump.
+        """
+        self._tolerance = tolerance
         self._clock = clock
         self._ahead = ahead
 
     def now(self) -> datetime:
-        return self._clock.now() - self._ahead()
+        ahead = self._ahead()
+        return self._clock.now() - (ahead if abs(ahead) > self._tolerance else timedelta())
 
     def monotonic(self) -> float:
         return self._clock.monotonic()

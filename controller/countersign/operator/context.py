@@ -17,6 +17,7 @@ from countersign.kube.owner import ChartRole
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.status import StatusWriter
+from countersign.operator.webhook_probe import WebhookHealthReconciler
 from countersign.policies.objects import RECORDS
 from countersign.rbac.cache import RbacCache
 
@@ -60,6 +61,14 @@ class OperatorContext:
         self.live = ApiLiveReader(self.api, self.state.snapshot, with_dependents=False)
         self.rbac = RbacCache(self.watches)
         self.urgent, self.woken = asyncio.Event(), asyncio.Event()
+        self.webhook_health = WebhookHealthReconciler(
+            api,
+            clock,
+            self.event_recorder,
+            self.metrics,
+            namespace=settings.namespace,
+            wake=self.urgent.set,
+        )
         for path in ours:
             self.watches.add_listener(
                 path, partial(self.statuses.handle_watch_event, path.rpartition("/")[2])

@@ -90,6 +90,9 @@ class WebhookHealthReconciler:
         self._wake = wake
         self._failures = 0
         self._since = ""
+        self._first_failure = 0.0
+        self.outages = 0
+        """How many have begun since this process started."""
         self._was_in_force: bool | None = None
         self._stopped_watches = deque[str](maxlen=_REMEMBERED_ANSWERS)
         self.log_failure = ""
@@ -100,6 +103,13 @@ class WebhookHealthReconciler:
         )
         """The `InForce` condition for each environment whose admission objects have been written.
         """
+
+    @property
+    def is_in_outage(self) -> bool:
+        return self._failures >= FAILURE_THRESHOLD
+
+    def get_unanswered_seconds(self) -> float:
+        return self._clock.monotonic() - self._first_failure if self.is_in_outage else 0
 
     def describe_stopped_watches(self) -> str:
         """The watches that a replica has recently reported as stopped, or ""."""
@@ -137,7 +147,10 @@ class WebhookHealthReconciler:
         self._failures = self._failures + 1 if fault else 0
         if self._failures == 1:
             self._since = format_time(self._clock.now())
-        if not fault or self._failures >= FAILURE_THRESHOLD:
+            self._first_failure = self._clock.monotonic()
+        if self._failures == FAILURE_THRESHOLD:
+            self.outages += 1
+        if not fault or self.is_in_outage:
             found = self._build_webhook_reachable_condition(fault)
             # Compare only the condition's reason, since the API server's error text contains a port
             # that changes each time.

@@ -1,13 +1,14 @@
 """How an optional feature plugs into the webhook's process."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 from fastapi import APIRouter
 
 from countersign.config.settings import Settings
 from countersign.decision.request import Request
-from countersign.kube.api import Api
+from countersign.kube.api import Api, Clock
 from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies
 from countersign.webhook.metrics import PrometheusMetrics
@@ -26,6 +27,7 @@ class WebhookContext:
     metrics: PrometheusMetrics
     log_attempt: Callable[[Request], None]
     """Writes an agent's request, on which the core does not decide, to the decision log."""
+    server_clock: Clock
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,5 +46,9 @@ class WebhookExtension:
     The route answers only at that path.
     """
     recorder: DeletionRecorder | None = None
+    task: Callable[[Callable[[], bool], Callable[[], bool]], Coroutine[Any, Any, None]] | None = (
+        None
+    )
+    """Runs beside the server. Its arguments say whether the replica is ready, and is draining."""
     finish: Callable[[], Awaitable[None]] | None = None
     """Called at shutdown, after the server has stopped."""

@@ -5,6 +5,8 @@ from prometheus_client import CollectorRegistry
 from countersign.api.history import get_history_namespace
 from countersign.features.undo.accidents.finder import HistoryAccidentFinder
 from countersign.features.undo.history.admission_objects import AdmissionObjectCopyReconciler
+from countersign.features.undo.history.coverage_monitor import CoverageMonitor
+from countersign.features.undo.history.coverage_store import CoverageStore
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.entry_writer import (
     HistoryEntryWriter,
@@ -25,6 +27,7 @@ from countersign.features.undo.volumes.store import RetentionStore
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
 from countersign.operator.protection.compile import AdmissionCompiler
+from countersign.policies.objects import get_collection_path
 
 
 def add_undo_to_operator(
@@ -56,6 +59,8 @@ def add_undo_to_operator(
         get_cluster_config=lambda: admission_compiler.cluster_config,
         wake=context.woken.set,
         deleted_at=pruner.get_deletion_time,
+        get_unanswered_seconds=context.webhook_health.get_unanswered_seconds,
+        agents_failure_policy=settings.history_failure_policy,
         enabled=settings.history,
     )
     health = HistoryHealthReconciler(
@@ -112,9 +117,25 @@ def add_undo_to_operator(
         before_requests=(_build_admission_object_copier(context, pruner.path), health),
         accidents=accidents,
         after_requests=(webhook_reconciler, retention, losses, pruner),
+        task=_build_coverage_monitor(context, pruner).run,
         retainer=retention,
         label_history=RecordedLabelWrites(context.api, namespace=settings.namespace),
     )
+
+
+def _build_coverage_monitor(
+    context: OperatorContext, pruner: HistoryPruneReconciler
+) -> CoverageMonitor:
+    store = get_history_namespace(context.settings.namespace)
+    monitor = CoverageMonitor(
+        CoverageStore(context.api, context.clock, store=store),
+        context.clock,
+        context.webhook_health,
+        lambda: pruner.get_horizon(context.state.snapshot()),
+    )
+    path = get_collection_path("ValidatingWebhookConfiguration")
+    context.watches.add_listener(path, monitor.handle_webhook_configuration_event)
+    return monitor
 
 
 def _build_admission_object_copier(

@@ -1,15 +1,15 @@
 """Adds the history to the webhook: its routes, and the recorder of allowed writes."""
 
 from functools import partial
-from http import HTTPStatus
 
-from fastapi import APIRouter, Request, Response
+from fastapi import Request, Response
 
 from countersign.api.history import get_history_namespace
-from countersign.decision.request import Request as ReviewRequest
-from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.features.undo.history.always import AlwaysRecorder
+from countersign.features.undo.history.always_routes import build_deletion_router
 from countersign.features.undo.history.copy_rule import CopyRule
+from countersign.features.undo.history.coverage_reporter import CoverageReporter
+from countersign.features.undo.history.coverage_store import CoverageStore
 from countersign.features.undo.history.crd_objects import CrdObjectCopier
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.endpoint import HistoryEndpoint
@@ -26,8 +26,8 @@ from countersign.features.undo.history.webhook_configuration import (
     OPERATORS_PATH,
     PATH,
 )
-from countersign.http.admission_review import decode_admission_review, encode_admission_response
-from countersign.http.review_route import HttpReply, create_admission_review_router
+from countersign.http.admission_review import decode_admission_review
+from countersign.http.review_route import create_admission_review_router
 from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
@@ -70,6 +70,8 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         context.log_attempt(review)
         return await endpoint.answer_review(review)
 
+    clock = context.server_clock
+    coverage = CoverageReporter(CoverageStore(api, clock, store=store), clock)
     always = AlwaysRecorder(
         dependencies.state,
         dependencies.clock,
@@ -77,43 +79,26 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         always_writer,
         counter,
         crd_objects=crd_objects,
+        coverage=coverage,
     )
 
     async def drain() -> None:
         await writer.drain()
         await always.drain()
         await crd_objects.drain()
+        await coverage.renew(is_last=True)
 
     return WebhookExtension(
         routers=[
             router,
-            _build_deletion_router(always, ALWAYS_PATH, ALWAYS_CLUSTER_PATH),
-            _build_deletion_router(always, OPERATORS_PATH, is_beside_approval=True),
+            build_deletion_router(always, coverage, ALWAYS_PATH, ALWAYS_CLUSTER_PATH),
+            build_deletion_router(always, coverage, OPERATORS_PATH, is_beside_approval=True),
         ],
         secret_paths={
             path: partial(endpoint.get_path, path)
             for path in (PATH, ALWAYS_PATH, ALWAYS_CLUSTER_PATH, OPERATORS_PATH)
         },
         recorder=recorder,
+        task=coverage.run,
         finish=drain,
     )
-
-
-def _build_deletion_router(
-    always: AlwaysRecorder, *paths: str, is_beside_approval: bool = False
-) -> APIRouter:
-    async def record_and_allow(review: ReviewRequest) -> Response:
-        await always.record(review, is_beside_approval=is_beside_approval)
-        allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
-        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, allow))
-
-    async def record_deletion(request: Request) -> Response:
-        return await record_and_allow(decode_admission_review(await request.body()))
-
-    # If there is no memory for the object, its header is enough to record the loss.
-    router = create_admission_review_router(
-        answer_unreadable=lambda header, _status: record_and_allow(header)
-    )
-    for path in paths:
-        router.post(path)(record_deletion)
-    return router

@@ -6,8 +6,11 @@ from dataclasses import replace
 from prometheus_client import CollectorRegistry
 
 from countersign.api.protected_kinds import CRDS
+from countersign.api.types import GroupResource
 from countersign.features.undo.history import always
 from countersign.features.undo.history.admission_objects import AdmissionObjectCopyReconciler
+from countersign.features.undo.history.coverage_reporter import CoverageReporter
+from countersign.features.undo.history.coverage_store import CoverageStore
 from countersign.features.undo.history.crd_objects import CrdObjectCopier
 from countersign.features.undo.history.entry import parse_history_entry
 from countersign.features.undo.history.entry_writer import (
@@ -27,8 +30,23 @@ CRD_NAME = "stores.example.com"
 WEBHOOKS = get_collection_path("MutatingWebhookConfiguration")
 
 
-def record(harness, *requests):
-    """Sends the requests at once, and returns how many were counted as not recorded."""
+def build_deletion(name="key", by="argo", metadata=None, **changes):
+    old = {"metadata": {"name": name, "uid": name, **(metadata or {})}, "data": {"a": "MQ=="}}
+    request = build_write(GroupResource("", "secrets"), "DELETE", old, None)
+    request = replace(request, namespace="payments", name="", user=build_user_info(by))
+    return replace(request, **changes)
+
+
+def build_reporter(harness):
+    clock = harness.replica.clock
+    return CoverageReporter(CoverageStore(harness.api, clock, store=STORE), clock)
+
+
+def record(harness, *requests, coverage=None, drive=None):
+    """Sends the requests at once, and returns how many were counted as not recorded.
+
+    `drive` is then called with the recorder.
+    """
     context = harness.replica.services.context
     registry = CollectorRegistry()
     counter = create_changes_counter(registry)
@@ -41,10 +59,13 @@ def record(harness, *requests):
         writer,
         counter,
         crd_objects=crd_objects,
+        coverage=coverage or build_reporter(harness),
     )
 
     async def send():
         await asyncio.gather(*map(recorder.record, requests))
+        if drive:
+            await drive(recorder)
         await recorder.drain()
         await crd_objects.drain()
 

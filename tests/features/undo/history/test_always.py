@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from countersign.api.types import Cluster, GroupResource, Meta, Namespace, RecordDeletions, Selector
+from countersign.api.types import Cluster, Meta, Namespace, RecordDeletions, Selector
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history import always
 from countersign.features.undo.history.always_scope import AlwaysScope, RecordedNamespaces
@@ -20,32 +20,27 @@ from countersign.features.undo.history.eviction import (
     HistoryLimits,
     select_always_recorded_to_evict,
 )
-from countersign.features.undo.history.webhook_configuration import build_always_webhook
+from countersign.features.undo.history.webhook_configuration import (
+    adapt_to_bursts,
+    build_always_webhook,
+)
 from countersign.kube.api import ApiError
 from countersign.kube.document import parse_json
-from tests.features.undo.history._always import list_entries, record
+from tests.features.undo.history._always import build_deletion, list_entries, record
 from tests.features.undo.history._recorded import (
     COLLECTOR,
     STORE,
     HistoryHarness,
-    build_write,
     prune,
 )
 from tests.policies._hardened import DEFAULT, SITE, build_request
 from tests.support.admission import list_called_webhooks
-from tests.support.objects import HOUR, KIRO, MINUTE, NOW, build_user_info
+from tests.support.objects import HOUR, KIRO, MINUTE, NOW
 from tests.support.world import build_api_path
 
 MIB = 2**20
 SMALL = HistoryLimits(MIB, 20_000)
 DEFAULT_LIMITS = HistoryLimits(128 * MIB, 20_000)
-
-
-def build_deletion(name="key", by="argo", metadata=None, **changes):
-    old = {"metadata": {"name": name, "uid": name, **(metadata or {})}, "data": {"a": "MQ=="}}
-    request = build_write(GroupResource("", "secrets"), "DELETE", old, None)
-    request = replace(request, namespace="payments", name="", user=build_user_info(by))
-    return replace(request, **changes)
 
 
 @pytest.mark.parametrize("by", ["alice@example.com", COLLECTOR])
@@ -100,14 +95,15 @@ def test_flood_evicts_only_the_entries_of_its_user_and_the_rest_expires(harness)
     harness.create(by=KIRO)
     harness.delete()
     record(harness, build_deletion(by="alice"))
-    record(harness, *(build_deletion(f"junk-{number}") for number in range(120)))
+    record(harness, *(build_deletion(f"junk-{number}") for number in range(500)))
     prune(harness)
     users = [each.username for each in list_entries(harness)]
     assert (users.count(KIRO), users.count("alice")) == (2, 1)
-    assert 0 < users.count("argo") < 100
+    assert 400 < users.count("argo") < 450
     reach = parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
     assert {pool: list(times) for pool, times in reach.items()} == {"always": ["payments/argo"]}
     prune(harness, timedelta(days=8))
+    prune(harness)  # One pass deletes at most 300.
     assert list_entries(harness) == []
     assert not harness.world.list_objects("secrets", namespace=STORE)
 
@@ -117,6 +113,30 @@ def build_entry(name, by=COLLECTOR, second=0, **header):
     at = NOW + timedelta(seconds=second)
     entry = HistoryEntry(name, at, at + HOUR, "DELETE", place, name, username=by, always=True)
     return entry._replace(**header)
+
+
+def evict_without_free_space(entries, limits):
+    others = build_entry("others", operation="UPDATE", always=False, size=2 * limits.max_bytes)
+    return select_always_recorded_to_evict([others, *entries], limits)
+
+
+@pytest.mark.parametrize(("taken_mib", "left"), [(0, 166), (100, 66), (134, 32), (150, 31)])
+def test_pool_uses_the_space_that_the_others_leave_free(taken_mib, left):
+    others = build_entry("others", operation="UPDATE", always=False, size=taken_mib * MIB)
+    pool = [build_entry(str(number), "alice", size=MIB) for number in range(200)]
+    evictions = list(select_always_recorded_to_evict([others, *pool], DEFAULT_LIMITS))
+    assert all(entry.always for entry, _ in evictions)
+    assert len(pool) - len(evictions) == left
+
+
+def test_entries_that_are_being_evicted_take_no_space_from_the_pool(harness):
+    now = harness.replica.clock.now()
+    flood = build_entry("flood", KIRO, always=False, size=2 * MIB)
+    for entry in (flood, build_entry("accident", "alice", size=MIB)):
+        metadata = entry._replace(at=now, until=now + HOUR).metadata()
+        harness.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
+    prune(harness)
+    assert [entry.name for entry in list_entries(harness)] == ["accident"]
 
 
 @pytest.mark.parametrize("link", [{"owners": ("root",)}, {"namespace_uid": "root"}], ids=str)
@@ -129,7 +149,7 @@ def test_cascade_is_charged_to_whoever_began_it(link, is_by_agent):
         build_entry("small", second=3, size=80_000, **link),
         build_entry("large", second=4, size=90_000, **link),
     ]
-    evicted = select_always_recorded_to_evict(entries, SMALL)
+    evicted = evict_without_free_space(entries, SMALL)
     assert [(each.name, root.name) for each, root in evicted] == [("large", "root")]
 
 
@@ -143,7 +163,7 @@ def build_deletion_in(namespace, number, by="argo", size=50_000):
 def test_tenants_of_one_account_do_not_evict_each_other(busy):
     entries = [build_deletion_in("a", 0, size=10), build_deletion_in("b", 0, "alice", 100_000)]
     entries += [build_deletion_in(name, number) for name in busy for number in range(1, 9)]
-    evicted = [entry for entry, _ in select_always_recorded_to_evict(entries, SMALL)]
+    evicted = [entry for entry, _ in evict_without_free_space(entries, SMALL)]
     assert {(each.username, each.place.namespace) for each in evicted} == {
         ("argo", name) for name in busy
     }
@@ -181,7 +201,7 @@ def build_previews(first_second=0):
 )
 def test_new_prune_evicts_the_oldest_previews_of_its_account(prune):
     previews = build_previews()
-    evictions = select_always_recorded_to_evict([*prune, *previews], DEFAULT_LIMITS)
+    evictions = evict_without_free_space([*prune, *previews], DEFAULT_LIMITS)
     evicted = [entry for entry, _ in evictions]
     assert len(evicted) > 200
     assert [entry.at for entry in evicted] == [entry.at for entry in previews[: len(evicted)]]
@@ -189,7 +209,7 @@ def test_new_prune_evicts_the_oldest_previews_of_its_account(prune):
 
 def test_large_prune_evicts_other_namespaces_only_for_an_eighth_of_the_pool():
     entries = [*build_previews(), *build_prune("flood", 5000, 100)]
-    evicted = {entry for entry, _ in select_always_recorded_to_evict(entries, DEFAULT_LIMITS)}
+    evicted = {entry for entry, _ in evict_without_free_space(entries, DEFAULT_LIMITS)}
     left = [entry.place.namespace for entry in entries if entry not in evicted]
     assert (left.count("flood"), len(left)) == (624, 4999)
 
@@ -205,20 +225,20 @@ def build_deleted_crd(namespaces, count, second):
 
 def test_objects_of_a_new_crd_deletion_count_in_their_own_namespaces():
     accident = build_deleted_crd("abcdefghij", 100, 100)
-    evictions = select_always_recorded_to_evict([*accident, *build_previews()], DEFAULT_LIMITS)
+    evictions = evict_without_free_space([*accident, *build_previews()], DEFAULT_LIMITS)
     assert {entry.place.namespace.partition("-")[0] for entry, _ in evictions} == {"preview"}
 
 
 def test_crd_is_evicted_after_its_objects():
     accident = build_deleted_crd("abcdefghij", 20, 0)
-    evictions = select_always_recorded_to_evict([*accident, *build_previews(1)], DEFAULT_LIMITS)
+    evictions = evict_without_free_space([*accident, *build_previews(1)], DEFAULT_LIMITS)
     assert {entry.owners for entry, _ in evictions} == {("crd",)}
 
 
 def test_eviction_of_a_crds_object_is_noted_for_its_namespace_and_for_the_crd(harness):
     _, entry = build_deleted_crd(["shop"], 1, 0)
     now = harness.replica.clock.now()
-    metadata = entry._replace(size=MIB, at=now, until=now + HOUR).metadata()
+    metadata = entry._replace(size=2 * MIB, at=now, until=now + HOUR).metadata()
     harness.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
     prune(harness)
     reach = parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
@@ -227,7 +247,7 @@ def test_eviction_of_a_crds_object_is_noted_for_its_namespace_and_for_the_crd(ha
 
 def test_of_equal_namespaces_the_oldest_is_evicted():
     entries = [build_deletion_in(f"preview-{number}", number) for number in range(6)]
-    assert [each for each, _ in select_always_recorded_to_evict(entries, SMALL)] == entries[:1]
+    assert [each for each, _ in evict_without_free_space(entries, SMALL)] == entries[:1]
 
 
 @pytest.mark.parametrize(
@@ -250,7 +270,7 @@ def test_effect_follows_its_cause(by, second, link, is_effect):
 def test_objects_that_own_each_other_are_expanded_and_evicted():
     entries = [build_entry(name, owners=(owner,), size=MIB) for name, owner in ("ab", "ba")]
     assert Cascades(entries).expand(entries[:1]) == entries
-    assert len(list(select_always_recorded_to_evict(entries, SMALL))) == 2
+    assert len(list(evict_without_free_space(entries, SMALL))) == 2
 
 
 def test_entry_takes_no_space_from_an_approved_deletion():
@@ -286,7 +306,7 @@ def test_environment_without_a_selector_covers_future_namespaces():
 
 def test_webhook_entry_gets_only_deletions_of_lasting_objects_in_its_namespaces():
     entry = build_always_webhook(SITE, ["apps"], RecordedNamespaces(frozenset({"shop"})), "/")
-    assert (entry["failurePolicy"], entry["timeoutSeconds"]) == ("Ignore", 1)
+    entry = adapt_to_bursts(entry, is_webhook_away=False)
     labels = {"kubernetes.io/metadata.name": "shop"}
     owned = {"metadata": {"labels": labels, "ownerReferences": [{"controller": True}]}}
 

@@ -146,6 +146,22 @@ def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
     assert list_called_webhooks(configuration, replace(sent, user="alice@example.com")) == []
 
 
+def test_failure_policy_changes_only_the_entries_of_agents():
+    shards = split_identities_into_cel_shards(IDENTITIES).shards
+    arguments = (SITE, shards, ["apps", "kube-countersign.dev"], ApprovedDeletionTargets())
+    usual = build_history_webhooks(*arguments, path="/", protects_from_people=True)
+    strict = build_history_webhooks(
+        *arguments, path="/", protects_from_people=True, agents_failure_policy="Fail"
+    )
+    changed = [entry for entry in strict if entry not in usual]
+    assert {entry["name"].partition(".")[0]: entry["failurePolicy"] for entry in changed} == {
+        "agents-0": "Fail",
+        "writes-0": "Fail",
+        "labelled-0": "Fail",
+    }
+    assert "countersign" not in str([entry["rules"] for entry in changed]), "revocations pass"
+
+
 @pytest.mark.parametrize(
     ("username", "protect_from", "entries"),
     [(KIRO, "Agents", 1), ("alice@example.com", "Agents", 0), ("alice@example.com", "People", 1)],

@@ -57,9 +57,11 @@ from countersign.features.undo.cli.report.findings import (
 )
 from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
+from countersign.features.undo.cli.select.arguments import add_possible_causes
 from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.evictions import find_evicted_users
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.coverage import find_missed_deletions
 from countersign.features.undo.cli.verify.custom_resources import find_data_left_to_controllers
 from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
@@ -112,9 +114,12 @@ def undo_changes(
     plan, may_save = skip_infeasible_steps(context, selection, plan)
     evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
     unrecorded = list(find_unrecorded_namespace(context, plan.history, wanted))
+    missed, has_evidence = find_missed_deletions(context, wanted, selection, plan)
+    unrecorded += missed
+    selection = selection._replace(has_evidence=has_evidence)
     if not (plan.changes or selection.records or evicted):
         if wanted.names:
-            raise build_unknown_name_error(wanted.names[0])
+            raise add_possible_causes(context, wanted, build_unknown_name_error(wanted.names[0]))
         terminal.print_line(
             suggest_matching_filters(context.reader, plan.history, wanted.namespace)
         )

@@ -14,7 +14,8 @@ The webhook records a write in four steps:
 4. `entry_writer.py` writes the ConfigMap, and perhaps the Secret, that `storage.py` builds.
 
 `always.py` takes the place of the first two steps for `recordDeletions: Always`, and for what
-operators delete beside an approved deletion (`operator_scope.py`).
+operators delete beside an approved deletion (`operator_scope.py`). These deletions never wait
+long, so `coverage.py` keeps evidence of when copies may have been missed.
 
 The operator keeps the history working. `webhook_reconciler.py` writes the configuration that sends
 writes to the webhook (`webhook_configuration.py`), and `health.py` tests that the store works.

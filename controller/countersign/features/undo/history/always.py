@@ -2,7 +2,7 @@
 
 They arrive through webhook entries of their own, which fail open, and they are always allowed.
 Their writes have a queue of their own, so that a large prune delays no copy that an agent or an
-approved deletion waits for.
+approved deletion waits for. A copy that is lost leaves a gap in the evidence (coverage.py).
 """
 
 import asyncio
@@ -18,6 +18,7 @@ from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
+from countersign.features.undo.history.coverage_reporter import CoverageReporter
 from countersign.features.undo.history.crd_objects import CrdObjectCopier
 from countersign.features.undo.history.destruction import locate_object
 from countersign.features.undo.history.drafts import (
@@ -26,6 +27,7 @@ from countersign.features.undo.history.drafts import (
     is_recordable,
     mark_as_always_recorded,
 )
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
 from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, get_token_account_uid
 from countersign.kube.api import Clock
@@ -38,8 +40,10 @@ _MAX_PARALLEL_WRITES: Final = 8
 _MAX_QUEUED_BYTES: Final = 24 * 2**20
 _BYTES_PER_TASK: Final = 8 * 2**10
 # Seconds, less than the API server waits (webhook_configuration.py).
-_MAX_WAIT: Final = 0.5
+# A deletion holds a seat in the API server meanwhile, which the write of its copy may need.
+_MAX_WAIT: Final = 5.0
 _MAX_WAIT_FOR_CRD_OBJECTS: Final = 4.0
+_FAILURES_TOLERATED: Final = 30.0  # seconds
 
 
 class AlwaysRecorder:
@@ -52,6 +56,7 @@ class AlwaysRecorder:
         changes_counter: Counter,
         *,
         crd_objects: CrdObjectCopier,
+        coverage: CoverageReporter,
     ) -> None:
         self._state = state
         self._clock = clock
@@ -59,12 +64,18 @@ class AlwaysRecorder:
         self._writer = writer
         self._changes_counter = changes_counter
         self._crd_objects = crd_objects
+        self._coverage = coverage
+        self._failing_since: float | None = None
+        self._should_wait = True
         self._slots = asyncio.Semaphore(_MAX_PARALLEL_WRITES)
         # each unfinished write, with the memory that it holds
         self._queue: dict[asyncio.Task[None], int] = {}
 
-    async def record(self, request: Request, *, is_beside_approval: bool = False) -> None:
-        """Queue the copy. Wait for it only if writes lag behind, which slows the deleter down."""
+    async def record(
+        self, request: Request, *, is_beside_approval: bool = False, waited: float = 0
+    ) -> None:
+        """Store the copy, which slows a burst down. The review has already `waited` some seconds."""
+        deadline = self._clock.monotonic() + _MAX_WAIT - waited
         try:
             snapshot = self._state.snapshot()
             draft = self._draft_entry(request, snapshot)
@@ -85,8 +96,11 @@ class AlwaysRecorder:
         task = asyncio.create_task(self._write(draft))
         self._queue[task] = size
         task.add_done_callback(self._queue.pop)
-        if len(self._queue) > _MAX_PARALLEL_WRITES:
-            await asyncio.wait([task], timeout=_MAX_WAIT)
+        if self._should_wait:
+            await asyncio.wait([task], timeout=deadline - self._clock.monotonic())
+        if not task.done():
+            self._coverage.report_backlog(task)
+            self._note_failure()
 
     async def drain(self) -> None:
         await asyncio.gather(*self._queue)
@@ -124,10 +138,29 @@ class AlwaysRecorder:
         return mark_as_always_recorded(draft._replace(entry=entry))
 
     async def _write(self, draft: Draft) -> None:
+        began = self._clock.monotonic()
         async with self._slots:
-            await self._writer.write(draft)
+            failure = await self._writer.write(draft)
+        if failure:
+            self._report_gap(draft.entry.place, self._clock.monotonic() - began)
+            self._note_failure()
+        else:
+            self._failing_since = None
+            self._should_wait = True
+
+    def _note_failure(self) -> None:
+        now = self._clock.monotonic()
+        if self._failing_since is None:
+            self._failing_since = now
+        self._should_wait = now - self._failing_since < _FAILURES_TOLERATED
+
+    def _report_gap(self, place: ObjectLocation, seconds: float = 0) -> None:
+        namespace = place.effective_namespace
+        where = f"in namespace {namespace}" if namespace else "outside namespaces"
+        self._coverage.report_gap(f"one {where} could not be stored", namespace, seconds=seconds)
 
     def _report_loss(self, request: Request, why: str) -> None:
         target = f"{request.kind} {request.namespace}/{request.target_name}"
         _log.error("not kept: DELETE of %a by %a: %s", target, request.user.username, why)
         self._changes_counter.labels("false").inc()
+        self._report_gap(locate_object(request))

@@ -2,7 +2,7 @@
 
 The store has several pools, each with its own limit. In a full pool, entries are evicted from the
 agent or the approved deletion that uses the most space. First copies take up space in their pool,
-but are never evicted (shares.py).
+but are never evicted (shares.py). Only the pool ALWAYS may also use what the others leave free.
 """
 
 from collections import Counter, defaultdict
@@ -175,11 +175,13 @@ def select_always_recorded_to_evict(
     A cascade counts for whoever began it. The largest user loses first, in the namespace where it
     uses most, since the tenants of a GitOps tool share its account. The oldest cascade there goes
     first, so one time for each user and namespace says which deletions are incomplete. All
-    cluster-scoped objects count as the namespace "".
+    cluster-scoped objects count as the namespace "". The other `entries` limit the pool's size.
     """
     pool = [each for each in entries if each.always]
     costs = {each.name: compute_entry_storage_cost(each, limits) for each in pool}
-    size = limits.max_bytes * _POOL_SHARES[ALWAYS]
+    taken = sum(compute_entry_storage_cost(entry, limits) for entry in entries if not entry.always)
+    total = limits.max_bytes * sum(_POOL_SHARES.values())
+    size = max(limits.max_bytes * _POOL_SHARES[ALWAYS], total - taken)
     over = sum(costs.values()) - size
     if over <= 0:
         return

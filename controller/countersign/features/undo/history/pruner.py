@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.history import get_history_namespace
+from countersign.api.types import DEFAULT_KEEP_DELETED
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
@@ -147,6 +148,12 @@ class HistoryPruneReconciler:
             entry for entry in self._entries.values() if entry.operation == DELETE and entry.uid
         ]
 
+    def get_horizon(self, snapshot: Snapshot) -> datetime:
+        """Return the time before which all deletions have expired. Raises CannotDecideError."""
+        spans = (environment.keep_deleted for environment in snapshot.environments.values())
+        start = self._clock.now() - max(spans, default=DEFAULT_KEEP_DELETED)
+        return min([start, *(entry.at for entry in self.list_deletions())])
+
     async def fetch_namespace_history_entries(self, namespace: str) -> list[HistoryEntry]:
         """List a namespace's history entries with a live read, since the watch may lag.
 
@@ -236,8 +243,9 @@ class HistoryPruneReconciler:
                 times.append((BY_NAMESPACE, key, render_time_microseconds(entry.at)))
 
         # An entry of `recordDeletions: Always` counts for the deletion that began its cascade.
-        unexpired = [entry for entry, _ in current]
-        for entry, root in select_always_recorded_to_evict(unexpired, self._limits):
+        evicted = {entry.name for entry, _ in evictions}
+        remaining = [entry for entry, _ in current if entry.name not in evicted]
+        for entry, root in select_always_recorded_to_evict(remaining, self._limits):
             evictions.append((entry, ALWAYS))
             # `undo` can select the object of a deleted CRD by its namespace, or by the CRD.
             root_namespace = "" if root.is_cluster_copy else root.place.effective_namespace

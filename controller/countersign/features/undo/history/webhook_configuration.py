@@ -2,9 +2,10 @@
 
 It selects the changes that the API server sends to the history (docs/operations/undo.md).
 
-Ordinary work is allowed while the webhook is down. Objects that are deleted under an approval wait
-for it, which is the exception to invariant 9. Two other entries fail closed: the one for the update
-with which `undo` saves an object, and the one for discarding retained data.
+Ordinary work is allowed while the webhook is down, unless `history.failurePolicy` denies agents'.
+Objects that are deleted under an approval wait for it, which is the exception to invariant 9. Two
+other entries fail closed: the one for the update with which `undo` saves an object, and the one for
+discarding retained data.
 """
 
 from collections.abc import Collection, Sequence
@@ -114,6 +115,8 @@ _IS_TERMINATING: Final = "has(oldObject.metadata.deletionTimestamp)"
 _WRITES: Final = ("CREATE", "UPDATE")
 # Seconds. An agent's deletion is denied if its copy is late, so it gets longer than other writes.
 _DELETION_TIMEOUT: Final = 5
+BURST_TIMEOUT: Final = 10
+NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", "!request.?dryRun.orValue(false)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,6 +180,7 @@ def build_history_webhooks(
     path: str,
     protects_from_people: bool,
     fail_open_deletions: ApprovedDeletionTargets = _NO_DELETIONS,
+    agents_failure_policy: str = "Ignore",
 ) -> list[Json]:
     """Build the webhook entries that send changes to the history.
 
@@ -230,6 +234,7 @@ def build_history_webhooks(
                 objectSelector=build_label_object_selector(cluster_config),
             )
         )
+    entries = [entry | {"failurePolicy": agents_failure_policy} for entry in entries]
     no_agent = [negate(agent_shards[0].match_cel)] if len(agent_shards) == 1 else []
     if protects_from_people:
         protected_selector = _build_label_selector(
@@ -381,8 +386,8 @@ def build_always_webhook(
 ) -> Json:
     """Build the webhook entry for `recordDeletions: Always`.
 
-    A hanging webhook costs its timeout for each object, one after another. So the timeout is the
-    shortest possible, and the conditions leave out most of what would not be recorded anyway.
+    A hanging webhook costs its timeout for each object, one after another. So the conditions leave
+    out most of what would not be recorded anyway. `adapt_to_bursts` completes the entry.
     """
     core = [each for each in RECORDED_CORE_RESOURCES if each != "pods"]
     rules = _build_webhook_rules(
@@ -402,6 +407,14 @@ def build_always_webhook(
         clientConfig=build_client_config(cluster_config, path),
         timeoutSeconds=1,
     )
+
+
+def adapt_to_bursts(entry: Json, *, is_webhook_away: bool) -> Json:
+    """Let an entry for always.py wait for a busy webhook. In an outage, it keeps its own timeout."""
+    return entry | {
+        "matchConditions": [*entry["matchConditions"], NO_DRY_RUN],
+        "timeoutSeconds": entry["timeoutSeconds"] if is_webhook_away else BURST_TIMEOUT,
+    }
 
 
 def build_operators_webhook(

@@ -19,6 +19,7 @@ from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_PATH,
     OPERATORS_PATH,
     ApprovedDeletionTargets,
+    adapt_to_bursts,
     build_always_cluster_webhooks,
     build_always_webhook,
     build_history_webhook_configuration,
@@ -53,6 +54,8 @@ _GARBAGE_COLLECTION_GRACE: Final = timedelta(hours=1)
 # the maximum time for which a deletion in progress is blocked because the history cannot be written
 _MAX_WAIT_FOR_HISTORY: Final = timedelta(hours=1)
 _FAILURE_TOLERATED: Final = timedelta(minutes=1)
+# Seconds. A burst can fail the heartbeat too, and must not shorten the timeouts.
+_OUTAGE_TOLERATED: Final = 30.0
 
 
 class HistoryWebhookReconciler:
@@ -74,6 +77,8 @@ class HistoryWebhookReconciler:
         get_cluster_config: Callable[[], ClusterConfig | None],
         wake: Callable[[], object],
         deleted_at: Callable[[str], datetime | None],
+        get_unanswered_seconds: Callable[[], float],
+        agents_failure_policy: str,
         enabled: bool = True,
     ) -> None:
         self._api = api
@@ -83,6 +88,8 @@ class HistoryWebhookReconciler:
         self._wake = wake
         self._enabled = enabled
         self._deleted_at = deleted_at
+        self._get_unanswered_seconds = get_unanswered_seconds
+        self._agents_failure_policy = agents_failure_policy
         self._always_scope = AlwaysScope()
         self._operator_scope = OperatorScope(live, deleted_at)
         self._written: JsonObject = {}
@@ -159,6 +166,7 @@ class HistoryWebhookReconciler:
                 fail_open_deletions=overdue,
                 path=path,
                 protects_from_people=protects_from_people,
+                agents_failure_policy=self._agents_failure_policy,
             )
         webhooks += self._build_always_webhooks(
             snapshot, cluster_config, api_groups, beside_approvals, now
@@ -241,7 +249,8 @@ class HistoryWebhookReconciler:
         if default and default.records_every_deletion:
             path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_CLUSTER_PATH)
             webhooks += build_always_cluster_webhooks(cluster_config, groups, path)
-        return webhooks
+        is_away = self._get_unanswered_seconds() >= _OUTAGE_TOLERATED
+        return [adapt_to_bursts(entry, is_webhook_away=is_away) for entry in webhooks]
 
     async def _write_webhook_configuration(
         self, cluster_config: ClusterConfig, webhooks: list[Json]

@@ -11,7 +11,7 @@ from itertools import chain
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
-from countersign.cli.terminal import Terminal
+from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.listing.folding import Accident, fold_accidents
 from countersign.features.undo.cli.listing.open_deletions import is_open
@@ -29,6 +29,7 @@ from countersign.features.undo.cli.read.cascades import (
     format_all_deletions_flags,
     is_housekeeping,
 )
+from countersign.features.undo.cli.read.coverage import mention_gaps
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader, TolerantHistoryReader
@@ -97,6 +98,8 @@ def print_restorable_deletions(
     rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
     rows = _add_records(facts, history, rows, restorable, volumes.by_name)
     print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=found.has_more)
+    for warning in mention_gaps(context, HistoryFilter()):
+        terminal.print_line(style_yellow(warning))
 
 
 def _add_records(

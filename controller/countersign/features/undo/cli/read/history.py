@@ -74,6 +74,7 @@ class StoredEntry(NamedTuple):
     packed_body: str
     """It is empty if the body is in a Secret, or lost."""
     environments: str
+    created: datetime | None = None
 
 
 class History(NamedTuple):

@@ -121,6 +121,7 @@ class HistoryReader:
                         entry,
                         get_encoded_body(document, "binaryData"),
                         get_string(document, "metadata", "annotations", ANNOTATION_ENVIRONMENTS),
+                        parse_optional_time(get_string(document, "metadata", "creationTimestamp")),
                     )
         return list(stored.values()), invalid
 

@@ -1,13 +1,18 @@
 """Finds the namespace that holds a cluster's change history."""
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from countersign.api.history import NAME, get_history_namespace
-from countersign.api.names import ANNOTATION_EXEMPT_FINALIZERS, LABEL_HISTORY
+from countersign.api.names import ANNOTATION_COVERAGE, ANNOTATION_EXEMPT_FINALIZERS, LABEL_HISTORY
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.kube.document import get_string
 from countersign.kube.owner import get_operator_namespace
+
+NO_HISTORY: Final = (
+    "This cluster has no change history: Countersign is not installed, or is older than this plugin. Check your context, or ask a cluster administrator to upgrade Countersign. "
+    "If it was uninstalled, install it again in the same namespace: undo then reaches the remaining copies."
+)
 
 
 class HistoryStore(NamedTuple):
@@ -18,6 +23,8 @@ class HistoryStore(NamedTuple):
     is_on: bool = False
     exempt_finalizers: tuple[str, ...] = ()
     """The Helm value `exemptFinalizers`."""
+    keeps_coverage: bool = False
+    """Whether the installed release keeps evidence of recording (history/coverage.py)."""
 
     @property
     def namespace(self) -> str:
@@ -47,4 +54,5 @@ def find_history_store(cluster: KubectlClient) -> HistoryStore:
         is_installed=True,
         is_on=get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on",
         exempt_finalizers=tuple(exempt.split()),
+        keeps_coverage=bool(get_string(binding, "metadata", "annotations", ANNOTATION_COVERAGE)),
     )

@@ -96,10 +96,12 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     totals = totals or "no object to restore"
     causes = {finding.cause for finding in verdict.failures}
     causes -= {FindingCause.NOT_UNDONE, FindingCause.STUCK, FindingCause.NO_SERVICE}
-    if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED]):
+    if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED, FindingCause.MAY_BE_MISSED]):
         return f"{totals}. Something stays lost (see above)"
     if causes.intersection(NEED_CAUSES):
         return f"{totals}. The restored objects lack something that they need (see above)"
+    if FindingCause.MAY_BE_MISSED in causes:
+        return f"{totals}. Something may be missing (see above)"
     if causes:
         return f"{totals}. Something could not be checked (see above)"
     return totals

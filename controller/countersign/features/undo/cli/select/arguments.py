@@ -6,6 +6,7 @@ from typing import assert_never
 
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.read.cascades import read_cascades
+from countersign.features.undo.cli.read.coverage import mention_gaps
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import (
     HistoryFilter,
@@ -61,14 +62,20 @@ def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selec
         names = [approved[name].name if name in approved else name for name in wanted.names]
         return _select_by_filter(context, history, wanted._replace(names=names))
     except UnknownNameError as error:
-        named = {wanted.namespace or name.partition("/")[0] for name in wanted.names}
-        if unrecorded := named & list_unrecorded_namespaces(context.reader.store.own_namespace):
-            raise UnknownNameError(
-                f"{error}\nMost of what people delete in namespace {min(unrecorded)} is never recorded. Restore it from your own manifests or backups."
-            ) from None
-        if eviction := explain_unknown_name(context, wanted):
-            raise UnknownNameError(f"{error}\n{eviction}") from None
-        raise
+        raise add_possible_causes(context, wanted, error) from None
+
+
+def add_possible_causes(
+    context: Context, wanted: HistoryFilter, error: UnknownNameError
+) -> UnknownNameError:
+    """Adds why the history may lack a name that is spelt right."""
+    named = {wanted.namespace or name.partition("/")[0] for name in wanted.names}
+    if unrecorded := named & list_unrecorded_namespaces(context.reader.store.own_namespace):
+        return UnknownNameError(
+            f"{error}\nMost of what people delete in namespace {min(unrecorded)} is never recorded. Restore it from your own manifests or backups."
+        )
+    lines = [str(error), explain_unknown_name(context, wanted), *mention_gaps(context, wanted)]
+    return UnknownNameError("\n".join(filter(None, lines)))
 
 
 def _select_by_filter(context: Context, history: History, wanted: HistoryFilter) -> Selection:

@@ -22,6 +22,7 @@ from countersign.features.undo.cli.read.history import (
     join_scopes,
 )
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_store import NO_HISTORY
 from countersign.features.undo.cli.read.hooks import find_finished_hooks
 from countersign.features.undo.cli.select.changes import find_created_objects_to_keep
 from countersign.features.undo.cli.select.deletions import (
@@ -31,6 +32,7 @@ from countersign.features.undo.cli.select.deletions import (
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import CREATE, DELETE, HistoryEntry
+from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
@@ -41,6 +43,8 @@ _MAX_LISTED: Final = 5
 def select_all_deletions(context: Context, history: History, wanted: HistoryFilter) -> Selection:
     """Selects what anybody has deleted in the namespace since the time."""
     history.check_readable()
+    if not context.reader.store.namespace:
+        raise CountersignError(NO_HISTORY)
     cascades = read_cascades(context.reader, history, history.scope)
     matching = filter(wanted.matches_entry, cascades.deletions.values())
     causes = [entry for entry in matching if not is_housekeeping(entry)]

@@ -12,7 +12,7 @@ from countersign.features.undo.cli.read.history_filter import (
     is_name_of_entry,
     is_name_of_object,
 )
-from countersign.features.undo.cli.read.history_store import HistoryStore
+from countersign.features.undo.cli.read.history_store import NO_HISTORY, HistoryStore
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable, get_document
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -44,9 +44,7 @@ def match_entries(
         if not any(wanted.matches_name(name, entry) for entry in found):
             raise build_unknown_name_error(name)
     if not store.namespace:
-        raise CountersignError(
-            "This cluster has no change history: Countersign is not installed, or is older than this plugin. Check your context, or ask a cluster administrator to upgrade Countersign."
-        )
+        raise CountersignError(NO_HISTORY)
     return found
 
 

@@ -26,7 +26,7 @@ from countersign.features.undo.history.eviction import (
 from countersign.features.undo.history.evidence import RecordedChange
 
 # A volume is released only once its pods have stopped.
-_LONGEST_RELEASE: Final = timedelta(hours=1)
+LONGEST_RELEASE: Final = timedelta(hours=1)
 
 
 class _Period(NamedTuple):
@@ -148,7 +148,7 @@ def _list_periods_of_disks(
     """
     for record in records:
         for namespace in set(record.namespaces).intersection(wanted.names):
-            yield _Period(ALWAYS, namespace, "", record.approved - _LONGEST_RELEASE)
+            yield _Period(ALWAYS, namespace, "", record.approved - LONGEST_RELEASE)
 
 
 def _match_periods(context: Context, periods: Iterable[_Period]) -> list[str]:

@@ -44,3 +44,6 @@ class Selection(NamedTuple):
     """The objects whose deletion Kubernetes does not finish, each with the error."""
     deleted_namespaces: Sequence[HistoryEntry] = ()
     """The deletions of namespaces among the causes and their effects."""
+
+    has_evidence: bool = False
+    """Whether it is known when deletions may have been missed (verify/coverage.py)."""

@@ -93,7 +93,8 @@ def _list_limits(
 ) -> Iterator[UndoFinding]:
     """Yields notes on what this kind of selection can never restore, such as pods."""
     is_anything_back = any(result.is_done for result in results)
-    if is_anything_back and any(change.selected and change.entry.always for change in plan.changes):
+    has_copies = any(change.selected and change.entry.always for change in plan.changes)
+    if is_anything_back and has_copies and not selection.has_evidence:
         yield UndoFinding(
             "",
             FindingCause.ONLY_RECORDED,

@@ -41,6 +41,19 @@ def find_unrecorded_namespace(
     )
 
 
+def is_always_recorded(context: Context, history: History, namespace: str) -> bool:
+    """It is true if that cannot be read."""
+    if namespace in list_unrecorded_namespaces(context.reader.store.own_namespace):
+        return False
+    for entry in history.by_namespace.get(namespace, ()):
+        if entry.always and not (entry.is_beside_approval or entry.is_cluster_copy):
+            return True
+    try:
+        return _has_recording_environment(context.cluster, namespace)
+    except KubectlError:
+        return True
+
+
 def _is_recorded(context: Context, history: History, wanted: HistoryFilter) -> bool:
     """The history answers first, since the accident may have deleted the environment too."""
     store = context.reader.store

@@ -29,6 +29,8 @@ class FindingCause(Enum):
     METADATA_LOST = auto()
     BARE_CLAIM = auto()
     NEW_ADDRESS = auto()
+    MAY_BE_MISSED = auto()
+    """The selection overlaps a gap in the history (coverage.py)."""
     # What a custom resource's controller may have deleted (custom_resources.py)
     ONLY_MANIFEST = auto()
     OPERATED_DISK = auto()

@@ -1,0 +1,80 @@
+"""Reads when the history may have missed deletions (history/coverage.py)."""
+
+from collections.abc import Iterable
+from datetime import timedelta
+from typing import Final
+
+from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_store import NO_HISTORY
+from countersign.features.undo.cli.read.live import get_object_or_empty
+from countersign.features.undo.history.coverage import (
+    ANY_NAMESPACE,
+    BEGINNING,
+    COVERAGE,
+    FOREVER,
+    LONGEST_SILENCE,
+    Coverage,
+    Gap,
+    Period,
+    join_periods,
+    overlaps,
+    parse_coverage,
+)
+from countersign.kube.times import format_time
+
+_MAX_MENTIONED: Final = 3
+
+
+def read_coverage(context: Context) -> Coverage:
+    """Raises KubectlError."""
+    store = context.reader.store
+    if not store.namespace:
+        return Coverage()
+    config_map = get_object_or_empty(context.cluster, f"{store.root}/configmaps/{COVERAGE}")
+    coverage = parse_coverage(config_map, context.now)
+    if not store.keeps_coverage:
+        coverage.note_rollback()
+    return coverage
+
+
+def is_in_namespace(gap: Gap, namespace: str) -> bool:
+    return ANY_NAMESPACE in (gap.namespace, namespace) or gap.namespace == namespace
+
+
+def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
+    """Returns one sentence for all gaps that overlap, the oldest first."""
+    ordered = sorted(gaps)
+    sentences = []
+    for period in join_periods(Period(gap.start, gap.end) for gap in ordered):
+        own = [gap for gap in ordered if overlaps(gap, period)]
+        end = "now" if period.end == FOREVER else format_time(period.end + timedelta(seconds=1))
+        causes = "; ".join(dict.fromkeys(gap.cause for gap in own))
+        sentences.append(
+            f"Deletions from {format_time(period.start)} to {end} may have no copy: {causes}."
+        )
+    return sentences
+
+
+def mention_gaps(context: Context, wanted: HistoryFilter) -> list[str]:
+    """Returns warnings about the latest gaps. No exit status depends on it, so it does not wait."""
+    if not context.reader.store.namespace:
+        return [NO_HISTORY]
+    namespace = wanted.namespace or ANY_NAMESPACE
+    since = wanted.since or BEGINNING
+    try:
+        coverage = read_coverage(context)
+    except KubectlError as error:
+        return [] if error.is_forbidden else [describe_failed_read(error)]
+    gaps = [*coverage.gaps, *coverage.infer_gaps(context.now - LONGEST_SILENCE)]
+    sentences = describe_gaps(
+        gap for gap in gaps if is_in_namespace(gap, namespace) and gap.end >= since
+    )
+    if earlier := len(sentences[:-_MAX_MENTIONED]):
+        sentences[:earlier] = [f"The history has {len(sentences)} gaps. These are the latest:"]
+    return sentences
+
+
+def describe_failed_read(error: KubectlError) -> str:
+    return f"undo cannot tell whether the history has missed deletions: {error}"

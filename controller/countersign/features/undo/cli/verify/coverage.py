@@ -1,0 +1,132 @@
+"""Finds the gaps in the history that concern a selection. Status 0 needs evidence of none."""
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import timedelta
+from typing import Final, NamedTuple
+
+from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.notes import Rerun, StepCause
+from countersign.features.undo.cli.plan.planner import Plan
+from countersign.features.undo.cli.read.coverage import (
+    describe_failed_read,
+    describe_gaps,
+    is_in_namespace,
+    read_coverage,
+)
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.select.evictions import LONGEST_RELEASE
+from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.unrecorded import is_always_recorded
+from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.coverage import (
+    ANY_NAMESPACE,
+    FOREVER,
+    LONGEST_SILENCE,
+    Coverage,
+    Gap,
+    Period,
+    overlaps,
+)
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
+
+# The last objects of a cascade may be the missing ones. The namespace controller retries this often.
+_LONGEST_PAUSE: Final = timedelta(minutes=1)
+_POLL_INTERVAL: Final = 0.5  # seconds
+_POLLS: Final = 24  # enough for two renewals
+
+
+class _Window(NamedTuple):
+    namespace: str
+    period: Period
+
+
+def find_missed_deletions(
+    context: Context, wanted: HistoryFilter, selection: Selection, plan: Plan
+) -> tuple[list[UndoFinding], bool]:
+    """Also returns whether there is evidence, good or bad, for all of the selection's time."""
+    selected = [change.entry for change in plan.changes if change.selected]
+    windows = list(_list_windows(wanted, selection, selected))
+    copies = [entry for entry in selected if entry.always]
+    if not (windows or copies):
+        return [], False
+    try:
+        coverage = read_coverage(context)
+    except KubectlError as error:
+        description = describe_failed_read(error)
+        remedy = StepCause.ERROR.remedy
+        failure = UndoFinding("", FindingCause.READ_FAILED, description, remedy, True, Rerun.SAME)
+        return [failure] if _select_recorded(context, plan, windows) else [], False
+    if not (coverage.served or coverage.gaps):
+        return [], False
+    windows = _select_recorded(context, plan, windows)
+    remedy = "Objects may be missing, so compare the result with your own manifests or backups."
+    findings = [
+        UndoFinding("", FindingCause.MAY_BE_MISSED, sentence, remedy, is_failure=True)
+        for sentence in describe_gaps(_wait_for_gaps(context, coverage, windows))
+    ]
+    periods = [window.period for window in windows]
+    periods += [Period(entry.at, entry.at) for entry in copies]
+    is_beside_approval = any(entry.is_beside_approval for entry in copies)
+    return findings, all(map(coverage.is_known, periods)) and not is_beside_approval
+
+
+def _list_windows(
+    wanted: HistoryFilter, selection: Selection, selected: Sequence[HistoryEntry]
+) -> Iterator[_Window]:
+    """Yields where and when a deletion without an entry would belong to the selection."""
+    if wanted.since and not wanted.names:
+        yield _Window(wanted.namespace or ANY_NAMESPACE, Period(wanted.since, FOREVER))
+    # A namespace that was approved as restorable waits for its copies, and has an inventory.
+    waited = set()
+    for record in selection.records:
+        if record.is_namespace and record.scope and record.scope.promised:
+            waited.add(record.target_uid)
+        if selection.kind is SelectionKind.DISKS and record.target.namespace in wanted.names:
+            period = Period(record.approved - LONGEST_RELEASE, record.approved)
+            yield _Window(record.target.namespace, period)
+    for entry in {*selected, *selection.causes}:
+        if entry.operation != DELETE or waited & {entry.uid, entry.namespace_uid}:
+            continue
+        parts = selection.cascades.expand([entry])
+        if entry.place.qualified_resource == "namespaces":
+            # A tool may have deleted its contents first, one by one.
+            parts += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
+        elif len(parts) == 1:
+            continue
+        times = [part.at for part in parts]
+        # Those times are by a node's clock, and the gaps by the API server's.
+        stored = filter(None, (selection.history.stored.get(part.name) for part in parts))
+        times += [item.created for item in stored if item.created]
+        period = Period(min(times), max(times) + _LONGEST_PAUSE)
+        yield _Window(entry.place.effective_namespace or ANY_NAMESPACE, period)
+
+
+def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -> list[_Window]:
+    names = {window.namespace for window in windows} - {ANY_NAMESPACE}
+    others = {name for name in names if not is_always_recorded(context, plan.history, name)}
+    return [window for window in windows if window.namespace not in others]
+
+
+def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]) -> list[Gap]:
+    """A replica may have crashed since its last renewal, and only its next one disproves that."""
+
+    def is_relevant(gap: Gap) -> bool:
+        return any(is_in_namespace(gap, name) and overlaps(gap, span) for name, span in windows)
+
+    coverage = first
+    for _ in range(_POLLS):
+        inferred = filter(is_relevant, coverage.infer_gaps(first.renewed))
+        if all(gap.start < first.renewed - LONGEST_SILENCE for gap in inferred):
+            break
+        context.terminal.set_progress("Checking that the webhook was recording ...")
+        time.sleep(_POLL_INTERVAL)
+        with suppress(KubectlError):  # The silence then counts as a gap.
+            coverage = read_coverage(context)
+    gaps = [*coverage.gaps, *coverage.infer_gaps(first.renewed)]
+    for start, end in (*first.replicas.values(), *coverage.replicas.values()):
+        if start < end:  # The plan may lack these copies.
+            gaps.append(Gap(start, end, "copies were still being written, so run undo again"))
+    return list(filter(is_relevant, gaps))

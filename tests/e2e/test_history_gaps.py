@@ -1,0 +1,152 @@
+"""A deletion that is always recorded returns, or `undo` names the gap in which it was made."""
+
+import time
+from datetime import UTC, datetime
+from threading import Thread
+
+import httpx
+import pytest
+
+from countersign.features.undo.history.coverage import Period, parse_coverage
+from countersign.kube.times import render_time
+from tests.compatibility import released
+from tests.controlplane import chart, waiting
+from tests.controlplane.api import path
+from tests.controlplane.objects import manifest, unique_name
+from tests.controlplane.paths import ROOT
+from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.e2e import _life, _versions
+from tests.e2e._recording import find_webhook_entry, webhook_dead, webhook_frozen
+
+pytestmark = [
+    pytest.mark.local_only(reason="stops and replaces Countersign's processes"),
+    pytest.mark.nightly(reason="waits for outages on a control plane of its own"),
+    pytest.mark.timeout(900),
+]
+LAST_WITHOUT_EVIDENCE = "47a7c422"
+SECRETS = path("secrets", namespace="shop")
+EVIDENCE = path("configmaps", "coverage", namespace=_versions.HISTORY)
+CAVEAT = "down or slow"
+
+
+@pytest.fixture
+def own(tmp_path):
+    with _life.bare_cluster(tmp_path / "cluster") as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def undo(own, tmp_path):
+    def run(since, code):
+        plugin = _versions.Plugin(own, ROOT / "controller", tmp_path)
+        ran = plugin.run("alice", f"undo -n shop --all-deletions --since {since} --yes")
+        assert ran.code == code, ran.text
+        return " ".join(ran.text.split())
+
+    return run
+
+
+def install(cluster, tree, **values):
+    default = _life.get_chart_values(cluster).get("default", {}) | {"recordDeletions": "Always"}
+    _versions.install(cluster, tree, default=default, **values)
+    cluster.namespace(name="shop")
+
+
+def wait_for_evidence(cluster):
+    """Returns a value for `--since` that lies after all gaps."""
+
+    def find_time():
+        now = datetime.now(UTC).replace(microsecond=0)
+        stored = cluster.api.get(EVIDENCE) if cluster.api.exists(EVIDENCE) else {}
+        coverage = parse_coverage(stored, now)
+        is_served = coverage.served and coverage.served[-1].end > now
+        is_over = all(gap.end < now for gap in (*coverage.gaps, *coverage.infer_gaps(now)))
+        return is_served and is_over and coverage.is_known(Period(now, now)) and render_time(now)
+
+    return waiting.until(find_time, "the webhook was to be recording", timeout=90)
+
+
+def delete_secret(cluster):
+    url = f"{SECRETS}/{unique_name('key')}"
+    cluster.api.create(SECRETS, manifest("Secret", url.rpartition("/")[2], data=_versions.OLD))
+    cluster.delete("admin", url).passed()
+    return url
+
+
+def wait_for_timeout(cluster, seconds):
+    waiting.until(
+        lambda: find_webhook_entry(cluster)["timeoutSeconds"] == seconds,
+        f"the timeout was to be {seconds} s",
+        timeout=90,
+    )
+    wait_for_admission_reload(cluster.api)
+
+
+def test_short_stall_loses_nothing_and_other_faults_are_named(own, undo):
+    install(own, ROOT)
+    since = wait_for_evidence(own)
+    deleting = Thread(target=delete_secret, args=[own])
+    with webhook_frozen(own):
+        deleting.start()
+        time.sleep(3)
+        assert deleting.is_alive()
+    deleting.join()
+    assert CAVEAT not in undo(since, 0)
+    assert len(own.api.list(SECRETS)) == 1
+
+    url = find_webhook_entry(own)["clientConfig"]["url"]
+    assert httpx.post(url, content=b'{"kind":', verify=False, trust_env=False).is_error
+    assert "did not answer every request" in undo(since, 1)
+
+    since = wait_for_evidence(own)
+    with webhook_frozen(own):
+        wait_for_timeout(own, 1)
+        delete_secret(own)
+        assert "to now may have no copy" in undo(since, 1)
+    wait_for_timeout(own, 10)
+    undo(wait_for_evidence(own), 0)
+    assert "stalled" in undo(since, 1)
+
+
+def test_rollback_is_no_gap_and_hides_none(own, undo, tmp_path):
+    release = released.unpack(LAST_WITHOUT_EVIDENCE, tmp_path / "release")
+
+    def switch(command, tree):
+        page = "docs/installation/upgrade.md"
+        [_] = _life.run_documented_commands(own, "alice", page, only=command)
+        for process in chart.PROCESSES:
+            _versions.replace_process(own, process, tree)
+        _versions.wait_until_working(own, tree)
+
+    install(own, release)
+    delete_secret(own)
+    switch("helm upgrade", ROOT)
+    wait_for_evidence(own)
+    assert CAVEAT in undo("1h", 0)
+
+    with webhook_dead(own):
+        delete_secret(own)
+        time.sleep(15)
+    since = wait_for_evidence(own)
+    for command, tree in (("helm rollback", release), ("helm upgrade", ROOT)):
+        switch(command, tree)
+        url = delete_secret(own)
+        assert CAVEAT in undo(since, 0)
+        assert own.api.exists(url)
+        assert "no webhook pod was ready" in undo("1h", 1)
+    since = wait_for_evidence(own)
+    delete_secret(own)
+    assert CAVEAT not in undo(since, 0)
+
+
+def test_failure_policy_fail_stops_only_agents_writes(own):
+    install(own, ROOT, history={"failurePolicy": "Fail"})
+    request = own.delete_namespace("kiro", "probe").held()
+    own.wait_for(request, "Pending")
+    url = path("configmaps", "probe", namespace="probe")
+    with webhook_dead(own):
+        for answer in (own.patch("rogue", url, {"data": {"a": "b"}}), own.delete("rogue", url)):
+            assert ".history.kube-countersign.dev" in answer.body["message"]
+        own.patch("alice", url, {"data": {"a": "b"}}).passed()
+        delete_secret(own)
+        own.sign_and_submit(request, reject="still in use").passed()

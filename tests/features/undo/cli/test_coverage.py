@@ -1,0 +1,179 @@
+"""Status 0 needs evidence that deletions were being recorded."""
+
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from countersign.features.undo.cli.verify import coverage as verify
+from countersign.features.undo.history.coverage import (
+    BEGINNING,
+    Coverage,
+    Gap,
+    Period,
+    build_coverage_config_map,
+)
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_time
+from tests.features.undo.cli._deletions import (
+    PRUNE,
+    SHOP,
+    attempt,
+    create,
+    delete,
+    delete_namespace,
+    list_deletions,
+    list_names,
+    record_always,
+)
+from tests.features.undo.cli._history import FORBIDDEN, STORE, TIMEOUT, build
+from tests.support.objects import HOUR, MINUTE, NOW
+
+GAP = Gap(NOW, NOW + MINUTE, "it failed")
+NAMED = f"Deletions from {format_time(NOW)} to "
+CAVEAT = "down or slow"
+BINDING = ("clusterrolebindings", "", STORE)
+KEEPS_EVIDENCE = "kube-countersign.dev/coverage"
+
+
+class Webhook:
+    """It has served for an hour, and renews the evidence whenever `undo` waits."""
+
+    def __init__(self, shop):
+        self.shop = shop
+        self.coverage = Coverage(unknown=[Period(BEGINNING, NOW - HOUR)])
+        self.is_alive = True
+        self.renew()
+
+    def renew(self, *gaps):
+        now = self.shop.now()
+        if self.is_alive:
+            self.coverage.gaps += gaps
+            self.coverage.checked = now
+            self.coverage.served = [Period(NOW - HOUR, now)]
+            self.coverage.replicas["a"] = Period(now, now)
+            self.shop._store_in_history(build_coverage_config_map(self.coverage, {}))
+
+
+@pytest.fixture
+def webhook(shop, monkeypatch):
+    record_always(shop, exclude=["bank"])
+    shop.objects[BINDING]["metadata"]["annotations"][KEEPS_EVIDENCE] = "true"
+    made = Webhook(shop)
+    monkeypatch.setattr(verify, "time", SimpleNamespace(sleep=lambda _: made.renew()))
+    delete(shop, create(shop, "key"))
+    return made
+
+
+@pytest.mark.parametrize(
+    ("gap", "status"),
+    [
+        (GAP, 1),
+        (GAP._replace(namespace="shop"), 1),
+        (GAP._replace(namespace="other"), 0),
+        (Gap(NOW - 2 * MINUTE, NOW - MINUTE, "earlier"), 0),
+    ],
+)
+@pytest.mark.parametrize("flags", [PRUNE, PRUNE | {"by": "", "all_deletions": True}])
+def test_gap_within_since_is_named_and_the_rest_restored(shop, webhook, gap, status, flags):
+    webhook.renew(gap)
+    assert shop.undo(**flags, dry_run=True) == shop.undo(**flags) == status
+    assert (NAMED in shop.shown) == bool(status)
+    assert CAVEAT not in shop.shown
+    assert list_names(shop) == ["key"]
+
+
+@pytest.mark.parametrize(("namespace", "status"), [("empty", 1), ("", 1), ("bank", 0)])
+def test_gap_counts_without_any_copy_but_only_where_all_is_recorded(
+    shop, webhook, namespace, status
+):
+    webhook.renew(GAP)
+    assert shop.undo(namespace=namespace, since=NOW) == status
+
+
+def test_gap_counts_for_a_named_object_only_if_it_has_dependents(shop, webhook):
+    owner = create(shop, "owner")
+    dependent = create(shop, "dependent", owner=owner)
+    delete(shop, owner)
+    delete(shop, dependent, "operator")
+    webhook.renew(GAP)
+    assert (shop.undo("shop/key"), shop.undo("shop/owner")) == (0, 1)
+
+
+@pytest.mark.parametrize(("seconds", "status"), [(-60, 0), (0, 1), (50, 1), (70, 0)])
+def test_gap_counts_until_a_minute_after_a_namespaces_last_copy(shop, webhook, seconds, status):
+    delete_namespace(shop)
+    at = shop.time + timedelta(seconds=seconds)
+    shop.time += HOUR
+    webhook.renew(Gap(at, at, "it failed"))
+    assert shop.undo("shop") == status
+
+
+@pytest.mark.parametrize("skew", [timedelta(), HOUR], ids=["same clock", "node is ahead"])
+def test_namespace_is_checked_although_none_of_its_contents_was_copied(shop, webhook, skew):
+    attempt(shop, SHOP, at=shop.time + skew)
+    shop.delete(SHOP, by="")
+    webhook.renew(GAP)
+    shop.undo("shop")
+    assert NAMED in shop.shown
+
+
+@pytest.mark.parametrize("fault", ["only replica", "other replica", "lost copy", "backlog"])
+def test_fault_since_the_last_renewal_is_noticed(shop, webhook, fault):
+    if fault == "other replica":
+        webhook.coverage.replicas["b"] = Period(shop.time, shop.time)
+    webhook.renew()
+    if fault == "backlog":
+        webhook.coverage.replicas["a"] = Period(NOW, shop.time)
+        shop._store_in_history(build_coverage_config_map(webhook.coverage, {}))
+    if fault == "lost copy":
+        webhook.coverage.gaps.append(GAP)
+    webhook.is_alive = fault != "only replica"
+    assert shop.undo(**PRUNE) == 1
+    assert "may have no copy" in shop.shown
+
+
+@pytest.mark.usefixtures("webhook")
+@pytest.mark.parametrize("error", [FORBIDDEN, TIMEOUT, ""])
+def test_unreadable_evidence_is_no_coverage(shop, error):
+    if error:
+        shop.errors["get", "/coverage"] = error
+    else:
+        shop.objects["configmaps", STORE, "coverage"]["data"]["coverage"] = "{"
+    assert shop.undo(**PRUNE) == 1
+    assert list_names(shop) == ["key"]
+    assert shop.undo("shop/key") == 0
+
+
+@pytest.mark.parametrize("why", ["rollback", "no evidence", "before the evidence"])
+def test_time_without_evidence_has_a_caveat_and_status_0(shop, webhook, why):
+    since = NOW
+    if why == "rollback":
+        webhook.is_alive = False
+        del shop.objects[BINDING]["metadata"]["annotations"][KEEPS_EVIDENCE]
+    elif why == "no evidence":
+        del shop.objects["configmaps", STORE, "coverage"]
+    else:
+        since -= 2 * HOUR
+    assert shop.undo(**PRUNE | {"since": since}) == 0
+    assert CAVEAT in shop.shown
+
+
+def test_list_and_unknown_name_mention_the_latest_gaps(shop, webhook):
+    assert "may have no copy" not in list_deletions(shop)
+    times = [NOW - number * MINUTE for number in range(5)]
+    webhook.renew(*(Gap(time, time, "it failed") for time in times))
+    listed = list_deletions(shop)
+    assert (NAMED in listed, "5 gaps" in listed, listed.count("it failed")) == (True, True, 3)
+    with pytest.raises(CountersignError, match=f"(?s)Check the name.*{NAMED}"):
+        shop.undo("shop/lost")
+
+
+@pytest.mark.parametrize(
+    ("names", "flags"), [(["shop"], {}), ([], PRUNE), ([], PRUNE | {"all_deletions": True})]
+)
+def test_after_an_uninstallation_undo_says_to_install_again(shop, names, flags):
+    shop.delete(build("ClusterRoleBinding", STORE, ""), by="")
+    assert "install it again" in list_deletions(shop)
+    with pytest.raises(CountersignError, match="install it again"):
+        shop.undo(*names, **flags)
