@@ -600,3 +600,26 @@ async def test_whole_objects_are_fetched_if_one_listener_needs_them(api, server)
     async with run_in_background(watches.run()):
         await wait_until(lambda: server.watching == 1)
     assert {asked.headers["Accept"] for asked in server.asked} == {"application/json"}
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "lists"),
+    [
+        pytest.param(200, b"", 2, id="ends early"),
+        pytest.param(200, BOOKMARK, 2, id="ends after a bookmark"),
+        pytest.param(200, b'{"type": "ADD', 2, id="half an event"),
+        pytest.param(500, build_status_body(500), 2, id="server error"),
+        pytest.param(429, build_status_body(429), 1, id="throttled"),
+    ],
+)
+async def test_stuck_watch_lists_again_once_in_an_interval(api, server, status, body, lists):
+    server.queue_response("watch=true", status, body, times=10**9)
+    clock = JumpingClock()
+    watches = Informer(api, clock, stale_after=3000)
+    watches.add_listener(NAMESPACES, lambda *_: None)
+    async with run_in_background(watches.run()):
+        await wait_until(lambda: count_requests(server, watch=True) > 3)
+        clock.jump += 5
+        before = count_requests(server, watch=True)
+        await wait_until(lambda: count_requests(server, watch=True) > before + 6)
+        assert count_requests(server, watch=False) == lists

@@ -22,6 +22,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import aclosing
 from functools import partial
+from http import HTTPStatus
 from traceback import format_tb
 from typing import Final, NamedTuple
 
@@ -47,6 +48,7 @@ _log = logging.getLogger(__name__)
 
 _INITIAL_BACKOFF: Final = 0.2
 _MAX_BACKOFF: Final = 5.0
+_MIN_RELIST_SECONDS: Final = 5.0  # for a watch that breaks twice at one resourceVersion
 _WATCHES_PER_STALE_PERIOD: Final = 3
 _MAX_TEXT_LENGTH: Final = 320  # of an error or a name in a report
 _ALWAYS_SERVED: Final = ("/api/v1/", API_ROOT)
@@ -218,21 +220,29 @@ class Informer:
     async def _list_and_watch(self, path: str) -> None:
         pause = _INITIAL_BACKOFF
         logged_fault = ""
+        listed_at = 0.0
+        broke_at: str | None = None
         while True:
             try:
                 if path not in self._versions:
                     await self._list_collection(path)
+                    listed_at = self._clock.monotonic()
                 await self._watch_collection(path)
                 self.watch_errors_by_path.pop(path, None)
                 self._failures.pop(path, None)
                 pause = _INITIAL_BACKOFF
                 logged_fault = ""
+                broke_at = None
             except Exception as error:  # noqa: BLE001  # One bad object must not crash the process
                 is_bug = not isinstance(error, ApiError | MalformedObjectError)
                 self._record_failure(path, error)
                 silence = self._clock.monotonic() - self._last_contact[path]
                 if is_bug or isinstance(error, GoneError) or silence > self._watch_seconds:
                     self._versions.pop(path, None)
+                if self._is_stuck(path, error, broke_at, listed_at):
+                    del self._versions[path]
+                    pause = _INITIAL_BACKOFF
+                broke_at = self._versions.get(path)
                 if self.watch_errors_by_path[path] != logged_fault:
                     logged_fault = self.watch_errors_by_path[path]
                     _log.warning(
@@ -240,6 +250,12 @@ class Informer:
                     )
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, _MAX_BACKOFF)
+
+    def _is_stuck(self, path: str, error: Exception, version: str | None, listed_at: float) -> bool:
+        """Whether the watch has broken at `version` again, and another list is due."""
+        is_throttled = isinstance(error, ApiError) and error.status == HTTPStatus.TOO_MANY_REQUESTS
+        is_due = self._clock.monotonic() - listed_at >= _MIN_RELIST_SECONDS
+        return is_due and not is_throttled and self._versions.get(path, "") == version
 
     def _record_failure(self, path: str, error: Exception) -> None:
         now = self._clock.monotonic()
