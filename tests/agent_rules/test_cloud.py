@@ -29,6 +29,7 @@ from tests.support.cloud import (
     build_terraform_plan,
 )
 from tests.support.objects import HOUR, MINUTE, build_user_info
+from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
 
 
@@ -480,3 +481,11 @@ def test_cloud_access_with_a_malformed_scope_is_denied_without_opening_a_change_
     )
     assert "cannot be read" in answer.message
     assert not story.world.list_change_requests()
+
+
+def test_unreadable_pod_may_have_a_cloud_account(story):
+    story.world.update("pods", "deployer", keep_only_metadata, namespace="payments")
+    alice = build_user_info(ALICE)
+    assert send_to_webhook(story, build_exec_request(), alice).allowed
+    story.update_spec("protectedenvironments", "cloud", protectFrom="People")
+    assert "only the metadata" in send_to_webhook(story, build_exec_request(), alice).message

@@ -26,6 +26,7 @@ from tests.policies import _hardened as hardened
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_object
 from tests.support.agent_rules import compile_admission_objects
 from tests.support.objects import KIRO
+from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER, get_change_request_name
 
 GROUPS = {
@@ -330,3 +331,11 @@ def test_gitops_change_request_hashes_match_the_known_test_vectors(harness):
         "gitrepositories/change": "sha256:9f9fdeb3df365ce3281ce3fb92777728058c2f03c57c350cd42ee58a4fb46bbf",
         "kustomizations/resume": "sha256:3879ff2124b3228969a01ec08506c2cd16def66749601ec9b77da6f6871f588b",
     }
+
+
+def test_unreadable_flux_object_may_use_any_source(harness):
+    create_source_consumer(harness, namespace="other", sourceRef=GIT)
+    harness.world.update("kustomizations", "one", keep_only_metadata, namespace="other")
+    answer = change_source_branch(harness)
+    assert answer.reason is Reason.FORBIDDEN
+    assert "only the metadata of kustomizations other/one" in answer.message

@@ -98,6 +98,8 @@ class InstantLiveReader:
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         return {"metadata": {"name": target.name, "uid": target.uid}}
 
+    read_partial = read_target
+
     async def list_pvc_names(self, namespace: str, *, timeout: float) -> tuple[str, ...]:
         return ()
 

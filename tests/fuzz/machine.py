@@ -442,7 +442,9 @@ class ClusterScenario(ApprovalStateMachine):
         self.ask(request, self.healthy)
 
     @rule(
-        broken=st.sampled_from(["read_live", "count_losses", "read_target", "unsynced"]),
+        broken=st.sampled_from(
+            ["read_live", "count_losses", "read_target", "read_partial", "unsynced"]
+        ),
         who=st.sampled_from(sorted(USERS)),
         space=st.sampled_from(SPACES),
     )

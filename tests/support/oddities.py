@@ -2,6 +2,8 @@
 
 import json
 
+from countersign.kube.decoder import parse_api_json
+
 _PLACEHOLDER = "<<oddity>>"
 
 
@@ -43,3 +45,12 @@ def plant(document, path, oddity):
 
 
 MANAGED_FIELDS = ("metadata", "managedFields")
+
+
+def keep_only_metadata(document):
+    """Turns the object into what the decoder reads if its spec has too many values."""
+    decoded = parse_api_json(plant(document, ("spec", "odd"), b"[%s[]]" % (b"[]," * 270_000)))
+    assert "spec" not in decoded
+    document.clear()
+    document.update(decoded)
+    return document

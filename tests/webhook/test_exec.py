@@ -7,6 +7,7 @@ import pytest
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.support.objects import build_user_info
+from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER
 
 NODE, ANOTHER = "have host access", "pods of another agent"
@@ -83,3 +84,15 @@ def test_exec_is_denied_when_the_pod_cannot_be_read(story):
         )
     )
     assert (answer.allowed, answer.reason) == (False, Reason.UNABLE)
+
+
+def test_unreadable_pod_is_closed_only_to_agents_in_enforce_mode(story):
+    story.world.create("pods", "app", namespace="payments", spec={"hostPID": True})
+    story.world.update("pods", "app", keep_only_metadata, namespace="payments")
+    allowed, said = request_exec(story)
+    assert not allowed
+    assert "only the metadata of pods payments/app" in said
+    assert request_exec(story, {"containers": []}, name="other") == (True, "")
+    assert request_exec(story, by=build_user_info("erin@example.com")) == (True, "")
+    story.update_spec("protectedenvironments", "default", mode="Audit")
+    assert request_exec(story)[0]

@@ -9,6 +9,7 @@ from countersign.kube.document import ALTERED
 from countersign.kube.errors import MalformedObjectError
 from countersign.signatures.change_lines import format_change_lines
 from tests.support.objects import build_user_info
+from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER
 from tests.webhook._reviews import request_and_approve_deletion
 
@@ -53,3 +54,11 @@ def test_agents_oversized_request_is_denied_and_logged_and_a_persons_is_left_ope
     assert "too many values" in deny(KIRO_USER).message
     assert '"reason":"Forbidden"' in story.main.log.lines[-1]
     assert deny(build_user_info("erin")) is None
+
+
+def test_unreadable_service_counts_as_a_load_balancer(story):
+    story.world.create("namespaces", "odd")
+    story.world.create("services", "web", namespace="odd")
+    story.world.update("services", "web", keep_only_metadata, namespace="odd")
+    story.delete("odd")
+    assert story.world.list_change_requests()[0].losses.load_balancers == 1

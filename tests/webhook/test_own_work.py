@@ -11,6 +11,7 @@ from countersign.decision.response import Reason
 from countersign.kube.api import ApiError
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import HOUR, MINUTE, build_user_info
+from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
 from tests.support.world import build_api_path
 from tests.webhook._reviews import SECOND, request_and_approve_deletion, set_owner_reference
@@ -450,3 +451,13 @@ def test_scaling_a_deleted_deployment_opens_no_change_request(story):
     story.world.delete("deployments", "web", namespace="payments")
     assert story.main.ask(asked).reason is Reason.NO_TARGET
     assert story.world.list_change_requests() == []
+
+
+def test_decoy_does_not_gain_the_pvcs_of_an_unreadable_statefulset(story):
+    templates = [{"metadata": {"name": name}} for name in ("data-my", "logs")]
+    create_object(story, "statefulsets", "db", spec={"volumeClaimTemplates": templates})
+    create_object(story, "statefulsets", "my-db", by=None)
+    story.world.update("statefulsets", "my-db", keep_only_metadata, namespace="payments")
+    for name, reason in (("data-my-db-0", Reason.PENDING), ("logs-db-0", Reason.OWN_WORK)):
+        create_object(story, "persistentvolumeclaims", name, by=None)
+        assert request_deletion(story, "persistentvolumeclaims", name).reason is reason

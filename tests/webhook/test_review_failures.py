@@ -36,7 +36,7 @@ def test_nothing_is_allowed_when_the_live_read_fails(story):
 @pytest.mark.parametrize(
     ("what", "of"),
     [
-        ("read_target", ("persistentvolumeclaims", "data-0", "shop")),
+        ("read_partial", ("persistentvolumeclaims", "data-0", "shop")),
         ("count_losses", ("namespaces", "shop", "")),
     ],
 )

@@ -9,6 +9,7 @@ import pytest
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
 from tests.support.objects import build_user_info
+from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
 from tests.webhook._workloads import ERIN, build_creator_metadata
 
@@ -246,3 +247,25 @@ def test_scaling_own_statefulset_to_zero_cannot_delete_older_pvcs(story):
             build_scale_to_zero_update(story, live, build_user_info("bob@example.com"), DELETE)
         ),
     )
+
+
+@pytest.mark.parametrize("ask", [build_scale_request, build_autoscaler_request])
+def test_only_people_may_scale_down_an_unreadable_statefulset(story, ask):
+    story.world.create("statefulsets", "db", namespace="payments", spec={})
+    story.world.update("statefulsets", "db", keep_only_metadata, namespace="payments")
+    answer = story.main.ask(ask(story))
+    assert answer.reason is Reason.FORBIDDEN
+    assert "statefulsets payments/db, because it has too many values. A person" in answer.message
+    assert story.main.ask(ask(story, ERIN)).allowed
+
+
+def test_unreadable_statefulset_is_not_scaled_to_zero_as_own_work(story):
+    metadata = build_creator_metadata(ERIN)
+    live = story.world.create(
+        "statefulsets", "db", namespace="payments", spec={"replicas": 2}, metadata=metadata
+    )
+    story.world.update("statefulsets", "db", keep_only_metadata, namespace="payments")
+    request = replace(build_scale_to_zero_update(story, live, ERIN, RETAIN), subresource="scale")
+    assert story.main.ask(request).allowed
+    story.update_spec("protectedenvironments", "default", protectFrom="People", ownWork="1h")
+    assert "only the metadata" in story.main.ask(request).message

@@ -40,6 +40,8 @@ class RuleContext:
     triggered_deletion: Deletion | None = None
     """Set for rules with `RuleLookup.TRIGGERED_DELETION`."""
     profile: Profile = Profile.STANDARD
+    read_error: str = ""
+    """The denial if `related_object` exists, but cannot be read."""
 
 
 class RuleLookup(Enum):

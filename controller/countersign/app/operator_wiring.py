@@ -306,7 +306,7 @@ def _build_agent_suspension_loop(
 def _build_data_owning_kinds_tracker(context: OperatorContext) -> OwnerTracker:
     owners = OwnerTracker(
         lambda: OwnerResolver(
-            context.api, partial(context.live.read_target, timeout=_READ_SECONDS)
+            context.api, partial(context.live.read_partial, timeout=_READ_SECONDS)
         ),
         context.urgent.set,
     )
@@ -318,7 +318,7 @@ def _build_data_owning_kinds_tracker(context: OperatorContext) -> OwnerTracker:
 
 
 def _build_workload_owner_tracker(context: OperatorContext) -> OwnerTracker:
-    read = partial(context.live.read_target, timeout=_READ_SECONDS)
+    read = partial(context.live.read_partial, timeout=_READ_SECONDS)
     owners = OwnerTracker(
         lambda: create_workload_owner_resolver(context.api, read), context.urgent.set, KINDS
     )

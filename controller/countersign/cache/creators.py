@@ -7,15 +7,16 @@ is bound to a volume older than itself has no known creator, because the volume 
 else's data.
 """
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, PVCS, STATEFUL_SETS
 from countersign.api.retained_volumes import parse_volume
 from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
+from countersign.cache.workload_owners import ReadTarget
 from countersign.decision.own_work import get_creator
 from countersign.decision.statefulset_retention import select_stateful_set_pvcs
 from countersign.kube.document import (
@@ -33,18 +34,16 @@ from countersign.kube.document import (
 # reads are needed, the creator counts as unknown.
 _MAX_READS: Final = 50
 
-ReadByName: TypeAlias = Callable[[str], Awaitable[JsonObject | None]]
-
 
 class CreatorFinder:
     """Finds who created objects and PVCs.
 
-    `volume` reads a PersistentVolume by name, and raises CannotDecideError. `sets` are the
+    `volume` reads a PersistentVolume, and raises CannotDecideError. `sets` are the
     namespace's StatefulSets (see `trim_stateful_set`).
     """
 
     def __init__(
-        self, ancestry: OwnerResolver, volume: ReadByName, sets: Sequence[JsonObject]
+        self, ancestry: OwnerResolver, volume: ReadTarget, sets: Sequence[JsonObject]
     ) -> None:
         self._ancestry = ancestry
         self._volume = volume
@@ -103,7 +102,8 @@ class CreatorFinder:
         if get_alteration(pvc):  # Its volume may be unknown, so rule 1 cannot be checked.
             return ""
         volume_name = get_string(pvc, "spec", "volumeName")
-        volume = await self._volume(volume_name) if volume_name else None
+        target = Target("", "v1", "persistentvolumes", volume_name)
+        volume = await self._volume(target) if volume_name else None
         if volume is not None and not _is_not_older_than(volume, pvc):  # Rule 1
             return ""
 
@@ -117,6 +117,9 @@ class CreatorFinder:
 
         if recorded_creator:  # Rule 2
             return recorded_creator
+        for stateful_set in filter(get_alteration, self._sets):
+            if get_name(pvc).rpartition("-")[0].endswith(f"-{get_name(stateful_set)}"):
+                return ""  # Its claim templates may be unknown, so the name may match.
         if saved_creator and not get_list(pvc, "metadata", "ownerReferences"):  # Rule 3
             for stateful_set in matching_sets:
                 if _get_recorded_creator(STATEFUL_SETS, stateful_set) != saved_creator:

@@ -74,6 +74,8 @@ from countersign.kube.document import (
     get_namespaced_name,
     get_string,
     get_uid,
+    is_metadata_only,
+    require_contents,
 )
 from countersign.kube.errors import CannotDecideError, ForbiddenKindError, MalformedObjectError
 
@@ -116,6 +118,11 @@ class ApiTargetReader:
         self._with_dependents = with_dependents
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
+        """Like `read_partial`, but raises UnreadableObjectError if that has only the metadata."""
+        document = await self.read_partial(target, timeout=timeout)
+        return document and require_contents(target.resource, document)
+
+    async def read_partial(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object, or None if there is none. Raises CannotDecideError.
 
         A request for access, such as `pods/exec`, names no stored object, and so gives None. If
@@ -182,7 +189,9 @@ class ApiTargetReader:
         """Raises CannotDecideError."""
 
         async def list_kind(kind: GroupResource, root: str) -> list[FluxSourceConsumer]:
-            parse = partial(parse_flux_consumer, kind)
+            def parse(document: JsonObject) -> FluxSourceConsumer:
+                return parse_flux_consumer(kind, require_contents(kind.resource, document))
+
             return await self._list_objects(f"{root}/{kind.resource}", parse, timeout)
 
         try:
@@ -274,7 +283,7 @@ class ApiTargetReader:
             target, namespaces, pvcs, self._create_owner_resolver(timeout)
         )
         if target.kind == SERVICES:
-            service = await self.read_target(target, timeout=timeout)
+            service = await self.read_partial(target, timeout=timeout)
             if _is_load_balancer(service):
                 return replace(losses, load_balancers=1)
         return losses
@@ -308,7 +317,7 @@ class ApiTargetReader:
         kinds = sorted(served.paths, key=str)
         listed = await asyncio.gather(*map(list_candidates, kinds))
         candidates = dict(zip(kinds, listed, strict=True))
-        read = partial(self.read_target, timeout=timeout)
+        read = partial(self.read_partial, timeout=timeout)
         resolver = create_workload_owner_resolver(self._api, read, stop_at=[target.kind])
         pvcs = losses.dependents or Dependents()
         pvc_uids = [each.uid for each in pvcs.listed]
@@ -400,7 +409,7 @@ class ApiTargetReader:
                 if kind in DATA_KINDS:
                     data_objects.append((kind, document))
         lost_pvcs = [pvc for pvc in pvcs if get_name(pvc) in lost_pvc_names]
-        read_volume = partial(self._read_volume, timeout=timeout)
+        read_volume = partial(self.read_partial, timeout=timeout)
         finder = CreatorFinder(self._create_owner_resolver(timeout), read_volume, stateful_sets)
         creators = await finder.find_creators(objects, lost_pvcs)
         data_creators = await finder.find_creators(data_objects, [])
@@ -475,7 +484,7 @@ class ApiTargetReader:
         return ""
 
     def _create_owner_resolver(self, timeout: float) -> OwnerResolver:
-        return OwnerResolver(self._api, partial(self.read_target, timeout=timeout))
+        return OwnerResolver(self._api, partial(self.read_partial, timeout=timeout))
 
     async def _read_volume(self, name: str, timeout: float) -> JsonObject | None:
         return await self.read_target(Target("", "v1", "persistentvolumes", name), timeout=timeout)
@@ -505,6 +514,9 @@ class ApiTargetReader:
         bindings = {
             (name, get_uid(pvc)) for pvc in pvcs if (name := get_string(pvc, "spec", "volumeName"))
         }
+        if unread := {get_uid(pvc) for pvc in pvcs if is_metadata_only(pvc)}:
+            listed = await self._list_objects("/api/v1/persistentvolumes", _get_binding, timeout)
+            bindings |= {(name, pvc_uid) for name, pvc_uid in listed if pvc_uid in unread}
         if len(bindings) > _MAX_PARALLEL_READS:
             bindings -= await self._list_retained_volumes(timeout)
         unchecked = sorted(bindings)
@@ -548,7 +560,7 @@ class ApiTargetReader:
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         if target.kind == PVCS:
-            pvc = await self.read_target(target, timeout=timeout)
+            pvc = await self.read_partial(target, timeout=timeout)
             return [trim_to_ownership_fields(pvc)] if pvc else [], [], []
         if not must_count_losses(target):
             return [], [], []  # Countersign retains no volumes for this kind, such as a CRD.
@@ -564,7 +576,7 @@ class ApiTargetReader:
         if not needs_used:
             return deleted, [], []
         others = [pvc for pvc in pvcs if _format_pvc_name(pvc, target) not in owned]
-        read = partial(self.read_target, timeout=timeout)
+        read = partial(self.read_partial, timeout=timeout)
         is_certain = await find_used_pvcs(self._api, read, target, others, timeout)
         used = [pvc for pvc in others if get_uid(pvc) in is_certain]
         return deleted, used, [pvc for pvc in used if not is_certain[get_uid(pvc)]]
@@ -635,8 +647,12 @@ def _build_dependent(owned: OwnedWorkload, api_root: str) -> Dependent:
     return Dependent(kind.group, version, kind.resource, owned.name, owned.namespace, owned.uid)
 
 
+def _get_binding(volume: JsonObject) -> tuple[str, str]:
+    return get_name(volume), get_string(volume, "spec", "claimRef", "uid")
+
+
 def _is_load_balancer(service: JsonObject | None) -> bool:
-    return get_string(service, "spec", "type") == "LoadBalancer"
+    return get_string(service, "spec", "type") == "LoadBalancer" or is_metadata_only(service)
 
 
 def _is_deleted_with_pvc(volume: JsonObject, pvc_uid: str) -> bool:

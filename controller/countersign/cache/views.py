@@ -145,8 +145,11 @@ class LiveReader(Protocol):
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """The live object with the target's name, or None. Raises CannotDecideError.
 
-        Its UID may differ from the target's.
+        Its UID may differ from the target's. If only its metadata can be read, that is an error.
         """
+
+    async def read_partial(self, target: Target, *, timeout: float) -> JsonObject | None:
+        """Like `read_target`, but it may return only the metadata (`is_metadata_only`)."""
 
     async def list_flux_consumers(
         self, source: FluxSourceConsumer, *, timeout: float

@@ -10,6 +10,8 @@ from functools import partial
 from json.encoder import encode_basestring_ascii
 from typing import Any, Final, Self, TypeAlias
 
+from countersign.kube.errors import UnreadableObjectError
+
 Json: TypeAlias = dict[str, Any]
 """A JSON object that we build, and may change."""
 
@@ -22,6 +24,7 @@ ALTERED: Final = "countersign:altered"
 Nobody can forge it, since the API server drops unknown keys from `metadata`.
 """
 
+_HEADER_FIELDS: Final = frozenset({"apiVersion", "kind", "metadata"})
 _EMPTY: Final[JsonObject] = {}
 # A check for `dict` is several times as fast as one for `Mapping`, and nearly always enough.
 _MAPPINGS: Final = (dict, Mapping)
@@ -144,6 +147,19 @@ def get_alteration(document: JsonObject | None) -> str:
     `metadata`, but any other field may be wrong or missing.
     """
     return get_string(document, "metadata", ALTERED)
+
+
+def is_metadata_only(document: JsonObject | None) -> bool:
+    return bool(get_alteration(document)) and {*(document or ())} <= _HEADER_FIELDS
+
+
+def require_contents(resource: str, document: JsonObject) -> JsonObject:
+    """Returns the object. Raises UnreadableObjectError if decoding has left only its metadata."""
+    if is_metadata_only(document):
+        raise UnreadableObjectError(
+            f"Countersign can read only the metadata of {resource} {get_namespaced_name(document).lstrip('/')}, because {get_alteration(document)}. A person must first remove that part, or replace the object."
+        )
+    return document
 
 
 def get_owner_uids(document: JsonObject | None) -> set[str]:

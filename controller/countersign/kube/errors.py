@@ -16,6 +16,10 @@ class ForbiddenKindError(CannotDecideError):
     """Countersign has no permission to read a kind. Unlike a timeout, this fails on a retry too."""
 
 
+class UnreadableObjectError(CannotDecideError):
+    """Only an object's metadata could be read, and the answer depends on its other fields."""
+
+
 class UnknownNamespaceError(CannotDecideError):
     """The snapshot lacks a namespace, so it is unknown which environments cover it."""
 

@@ -47,10 +47,8 @@ class Admission:
         reader = self.shared_reads or self.dependencies.live
         return await reader.read_live(query, timeout=timeout)
 
-    async def read_target(
-        self, target: Target, max_seconds: float = LIVE_READ_TIMEOUT
-    ) -> JsonObject | None:
-        timeout = self.compute_timeout(max_seconds)
+    async def read_target(self, target: Target) -> JsonObject | None:
+        timeout = self.compute_timeout(LIVE_READ_TIMEOUT)
         return await self.dependencies.live.read_target(target, timeout=timeout)
 
     async def list_pvc_names(self, namespace: str) -> tuple[str, ...]:

@@ -140,7 +140,7 @@ class AgentRuleEvaluator:
         approvable = None
         for rule in rules:
             context = await self._lookups.build_context(rule, request, agent, snapshot, timeout)
-            finding = await self._lookups.evaluate(rule, context, timeout)
+            finding = context.read_error or await self._lookups.evaluate(rule, context, timeout)
             if finding is None:
                 continue
             if isinstance(finding, str):
@@ -174,7 +174,7 @@ class AgentRuleEvaluator:
 
         finding = None
         if rule.evaluator and applicable.environments:
-            finding = rule.evaluator(context)
+            finding = context.read_error or rule.evaluator(context)
         if finding is None and applicable.excepted:
             return allow(Reason.EXCEPTED, applicable.excepted)
         if finding is None:

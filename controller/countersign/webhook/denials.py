@@ -180,7 +180,8 @@ async def _does_target_exist(admission: Admission, facts: DecisionFacts) -> bool
         if cached is not None and cached.meta.uid == target.uid:
             return True
     try:
-        live = await admission.read_target(target, API_CALL_TIMEOUT)
+        timeout = admission.compute_timeout(API_CALL_TIMEOUT)
+        live = await admission.dependencies.live.read_partial(target, timeout=timeout)
     except CannotDecideError:
         losses = facts.losses.get(target)  # For such a kind, step 2 or 3 of review.py has counted.
         is_owner = losses is not None and bool(losses.pvcs or losses.workloads)

@@ -23,7 +23,7 @@ from countersign.cache.views import LiveReader
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.errors import CannotDecideError
+from countersign.kube.errors import CannotDecideError, UnreadableObjectError
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
@@ -61,8 +61,12 @@ class RuleLookups:
     ) -> RuleContext:
         """Read the object that `rule.reads` names, and find the ServiceAccount that is used."""
         related = None
+        read_error = ""
         if rule.reads:
-            related = await self._live.read_target(rule.reads(request), timeout=timeout)
+            try:
+                related = await self._live.read_target(rule.reads(request), timeout=timeout)
+            except UnreadableObjectError as error:
+                read_error = str(error)
         account = ""
         if rule.account:
             account = rule.account.evaluate(build_cel_variables_for_request(request, related))
@@ -71,6 +75,7 @@ class RuleLookups:
             who,
             snapshot,
             BASELINE_PRIVILEGED_ACCOUNTS,  # `_evaluate_with_permissions` replaces this.
+            read_error=read_error,
             related_object=related,
             account=account,
             profile=self._profile,
@@ -89,7 +94,10 @@ class RuleLookups:
                 return rule.evaluate_request(replace(context, triggered_deletion=deletion))
             case RuleLookup.CONSUMERS:
                 source = parse_changed_source(context.request)
-                consumers = await self._live.list_flux_consumers(source, timeout=timeout)
+                try:
+                    consumers = await self._live.list_flux_consumers(source, timeout=timeout)
+                except UnreadableObjectError as error:
+                    return f"Another object may use this source. {error}"
                 context = replace(context, consumers=consumers)
                 used = sorted({(each.reference.namespace, each.account) for each in consumers})
                 return await self._evaluate_with_permissions(rule, context, used)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from countersign.api.protected_kinds import STATEFUL_SETS
 from countersign.api.types import Target
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
@@ -23,8 +24,9 @@ from countersign.decision.statefulset_retention import (
     select_stateful_set_pvcs,
 )
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
-from countersign.kube.document import get_string
-from countersign.webhook.admission import Admission
+from countersign.kube.document import get_string, require_contents
+from countersign.kube.errors import UnreadableObjectError
+from countersign.webhook.admission import LIVE_READ_TIMEOUT, Admission
 from countersign.webhook.agent_rules import add_rule_name_to_logs
 from countersign.webhook.annotations import annotate_answer, build_allow
 from countersign.webhook.evaluate import ProtectedRequest
@@ -45,7 +47,13 @@ async def classify_scale_down(
         live_read = await admission.read_live(LiveReadQuery(requester=request.user.username))
         snapshot = live_read.snapshot
     is_agent = isinstance(snapshot.identify(request.user), Agent)
-    if is_agent and (lost := await _find_deleted_pvcs(admission, change)):
+    try:
+        lost = await _find_deleted_pvcs(admission, change) if is_agent else ()
+    except UnreadableObjectError as error:
+        context = _build_denial_context(request, snapshot, change.target)
+        answer = denial.deny_forbidden(context, str(error))
+        return annotate_answer(request, snapshot, DenyVerdict(answer.reason), answer)
+    if lost:
         return _deny_pvc_deletion(request, snapshot, change.target, change.stateful_set, lost)
     if change.deletion is not None:
         return ProtectedRequest(request, change.deletion, snapshot)
@@ -72,7 +80,8 @@ async def classify_scale_to_zero(
     gone, or another one has its name.
     """
     request = admission.request
-    workload = await admission.read_target(target)
+    timeout = admission.compute_timeout(LIVE_READ_TIMEOUT)
+    workload = await admission.dependencies.live.read_partial(target, timeout=timeout)
     if workload is not None:
         update = replace(request, old_object=workload)
         change = parse_deletion(update)
@@ -95,6 +104,8 @@ async def deny_if_scale_to_zero_deletes_pvcs(
         return None
     request = admission.request
     old = request.old_object
+    if old and request.kind == STATEFUL_SETS:
+        require_contents(request.resource, old)
     deletes_pvcs = any(
         get_string(version, *RETENTION_POLICY_PATH, "whenScaled") == "Delete"
         for version in (old, request.object)

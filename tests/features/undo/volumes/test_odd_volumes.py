@@ -24,6 +24,7 @@ from tests.features.undo.volumes._retaining import (
     settle,
 )
 from tests.support.replicas import KIRO_USER
+from tests.webhook._reviews import request_and_approve_deletion
 
 VOLUMES = "persistentvolumes"
 
@@ -137,3 +138,19 @@ def test_unexpected_error_in_a_write_shows_in_the_condition(story, operator, mon
     settle(operator)
     assert get_retention_state(story.world, other) == RETAINED
     assert odd in str(story.world.get("protectedenvironments", "prod")["status"])
+
+
+def test_deletion_waits_for_the_volume_of_an_unreadable_pvc(story, operator):
+    create_bound_pvc(story.world)
+    alter(story.world, CLAIMS, "ledger", "spec", "status", namespace="payments")
+    request_and_approve_deletion(story)
+    assert story.delete().reason is Reason.NOT_KEPT
+    settle(operator)
+    assert story.delete().allowed
+
+
+def test_unreadable_volume_does_not_count_as_retained(story):
+    volume = create_bound_pvc(story.world)
+    alter(story.world, VOLUMES, volume, "spec", "status")
+    request_and_approve_deletion(story)
+    assert f"only the metadata of persistentvolumes {volume}" in story.delete().message

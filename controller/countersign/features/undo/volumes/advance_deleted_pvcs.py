@@ -60,7 +60,7 @@ class ReleasedVolumeRecorder:
     ) -> None:
         """Start the volume's deadline. `records` are those that list the volume."""
         if volume.claim_uid:
-            claim = await self._live.read_target(volume.pvc_as_target, timeout=_TIMEOUT_SECONDS)
+            claim = await self._live.read_partial(volume.pvc_as_target, timeout=_TIMEOUT_SECONDS)
             if get_uid(claim) == volume.claim_uid:
                 return  # A volume that a new PVC has just bound may still have the phase Released.
         own_work = await self._find_deletion_by_creator(volume, retention, records)

@@ -67,7 +67,7 @@ async def _read_inventory_item(live_reader: LiveReader, target: Target) -> Inven
     if place.qualified_resource in ("secrets", CLAIMS):
         return None
     try:
-        document = await live_reader.read_target(target, timeout=_TIMEOUT_SECONDS)
+        document = await live_reader.read_partial(target, timeout=_TIMEOUT_SECONDS)
     except CannotDecideError:
         return None  # the operator lacks permission to read some kinds
     if not document or get_uid(document) != target.uid or is_ephemeral_object(place, document):

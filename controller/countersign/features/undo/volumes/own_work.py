@@ -110,7 +110,7 @@ class OwnWorkRetainer:
         self, volume: Volume, retain_until: datetime, environments: list[str]
     ) -> None:
         target = volume.pvc_as_target
-        claim = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
+        claim = await self._live.read_partial(target, timeout=_TIMEOUT_SECONDS)
         if claim and not (get_string(claim, "spec", "volumeName") or get_alteration(claim)):
             return  # Kubernetes is still binding the PVC to the volume
         live_read = await self._live.read_live(

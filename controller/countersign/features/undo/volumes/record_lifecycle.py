@@ -193,7 +193,7 @@ class RecordLifecycleReconciler:
 
     async def _exists_and_is_not_terminating(self, target: Target) -> bool:
         try:
-            live = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
+            live = await self._live.read_partial(target, timeout=_TIMEOUT_SECONDS)
         except CannotDecideError:
             return False
         return get_uid(live) == target.uid and not is_terminating(live)

@@ -236,7 +236,7 @@ async def describe_data_left_to_finalizers(
     if not is_unknown_custom_kind(target.kind):
         return []
     try:
-        document = await live.read_target(target, timeout=_TIMEOUT_SECONDS)
+        document = await live.read_partial(target, timeout=_TIMEOUT_SECONDS)
     except ForbiddenKindError:
         return []  # The review then warns of anything unrecorded (presentation/recoverability.py).
     finalizers = list_protecting_finalizers(target.kind, document, exempt)
