@@ -36,7 +36,7 @@ class Loss(NamedTuple):
     name: str
     """NAMESPACE/NAME, or only NAME for a PersistentVolume."""
     size: str = ""
-    """A quantity such as `500Gi`; "" for a PVC that is not bound."""
+    """A quantity such as `500Gi`, or "unknown"; "" for a PVC that is not bound."""
     claim: str = ""
     """The PVC of a PersistentVolume, as NAMESPACE/NAME."""
     is_disk_retained: bool = False

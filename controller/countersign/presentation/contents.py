@@ -132,7 +132,7 @@ def _describe_lost_resource(loss: Loss) -> ResourceRow:
     size = (
         format_size(parse_quantity_bytes(loss.size))
         if parse_quantity_bytes(loss.size)
-        else "no volume yet"
+        else loss.size or "no volume yet"
     )
     return ResourceRow(
         "PersistentVolumeClaim" if loss.kind is LossKind.CLAIM else "PersistentVolume",

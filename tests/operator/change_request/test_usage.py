@@ -9,6 +9,7 @@ from countersign.cache.targets import build_target_path
 from countersign.kube.api import ApiError
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from tests.support.objects import NOW, build_change_request, build_environment, build_snapshot
+from tests.support.oddities import keep_only_metadata
 from tests.support.world import InMemoryCluster, MemoryApi
 
 GROUPS = {
@@ -234,3 +235,19 @@ async def test_change_request_status_says_whether_people_also_need_approval_for_
         "namespaces/shop", environments=[build_environment("prod", protect_from=level)]
     )
     assert found["protectedFromPeople"] == (level is not ProtectFrom.AGENTS)
+
+
+@pytest.mark.parametrize("unreadable", ["pods/db-0", "persistentvolumes/disk"])
+async def test_unreadable_object_does_not_make_a_volume_look_unused(unreadable):
+    beside = {**SHOP, unreadable: keep_only_metadata({})}
+    assert "use" not in await build_review_status("persistentvolumes/disk", BOUND, beside=beside)
+
+
+async def test_unreadable_pvc_and_service_are_shown_as_losses():
+    world = InMemoryCluster()
+    for name in ("persistentvolumeclaims/data", "services/web"):
+        world.put(build_target_path(build_target(name)), keep_only_metadata({}))
+    api = MemoryApi(world=world)
+    analyzer = ImpactAnalyzer(api, ApiLiveReader(api, world.snapshot))
+    losses = await analyzer.describe_permanent_data_losses(build_target("namespaces/shop"))
+    assert [loss.size for loss in losses.items] == ["unknown", ""]

@@ -44,6 +44,8 @@ from countersign.kube.document import (
     get_string,
     get_string_map,
     get_uid,
+    is_metadata_only,
+    require_contents,
 )
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.kube.times import render_time
@@ -159,7 +161,7 @@ class ImpactAnalyzer:
         if fixed is not None:
             if fixed == UNCOUNTABLE_LOSSES:
                 return LossList()
-            live = await self._live.read_target(target, timeout=_TIMEOUT_SECONDS)
+            live = await self._live.read_partial(target, timeout=_TIMEOUT_SECONDS)
             if live is None:
                 return LossList()
             if target.namespace:
@@ -179,7 +181,7 @@ class ImpactAnalyzer:
             return LossList((*claims, *balancers), more_claims, more_balancers)
         if target.kind == SERVICES:
             balancer = _describe_load_balancer_as_loss(
-                await self._live.read_target(target, timeout=_TIMEOUT_SECONDS) or {}
+                await self._live.read_partial(target, timeout=_TIMEOUT_SECONDS) or {}
             )
             owned = await self._describe_pvcs_at_risk(target)
             if balancer is None:
@@ -234,6 +236,7 @@ class ImpactAnalyzer:
             return found
         found |= _read_creation_details(target, live)
         try:
+            require_contents(target.resource, live)
             namespace_usage = await self._read_workloads_and_routes(
                 _get_namespace_of_pods_using_target(target, live)
             )
@@ -257,7 +260,7 @@ class ImpactAnalyzer:
         ):  # the operator lacks permission to read this kind
             return None
         try:
-            return await self._live.read_target(whole, timeout=_TIMEOUT_SECONDS)
+            return await self._live.read_partial(whole, timeout=_TIMEOUT_SECONDS)
         except CountersignError as error:
             _log.warning("reading %s failed: %s", target.name, error)
             return None
@@ -387,7 +390,7 @@ class ImpactAnalyzer:
         async def list_summaries(plural: str, summarize: Callable[[JsonObject], T]) -> list[T]:
             path = f"{_COUNTED_KINDS[plural]}/namespaces/{namespace}/{plural}"
             return [
-                summarize(each)
+                summarize(require_contents(plural, each))
                 async for part in self._api.list_pages(path)
                 for each in part.objects
             ]
@@ -481,7 +484,7 @@ def _read_creation_details(target: Target, live_object: JsonObject) -> Json:
 
 def _describe_pvc_as_data_loss(pvc: JsonObject) -> _Loss:
     """Describe a PVC as a loss. An unbound PVC has no size and no data."""
-    size = get_string(pvc, "status", "capacity", "storage")
+    size = "unknown" if is_metadata_only(pvc) else get_string(pvc, "status", "capacity", "storage")
     return (
         parse_quantity_bytes(size),
         Loss(LossKind.CLAIM, get_namespaced_name(pvc), size),
@@ -521,7 +524,7 @@ def _has_retain_reclaim_policy(volume: JsonObject) -> bool:
 
 
 def _describe_load_balancer_as_loss(service: JsonObject) -> _Loss | None:
-    if get_string(service, "spec", "type") != "LoadBalancer":
+    if get_string(service, "spec", "type") != "LoadBalancer" and not is_metadata_only(service):
         return None
     addresses = [
         get_string(each, "ip") or get_string(each, "hostname")
