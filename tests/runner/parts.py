@@ -77,6 +77,7 @@ LONGEST = (
     "test_undo",
     "test_always_retained",
     "test_always_recorded",
+    "test_history_gaps",
 )
 """These files start first, so that no worker ends long after the others. `--durations=1` times files."""
 

@@ -35,7 +35,7 @@ from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
-from countersign.kube.document import get_list, get_namespace, get_string
+from countersign.kube.document import get_list, get_namespace, get_string, is_metadata_only
 from countersign.kube.errors import CountersignError
 from countersign.webhook.admission import Admission
 from countersign.webhook.annotations import annotate_answer
@@ -157,6 +157,8 @@ class FollowUpDenier:
         if not isinstance(change := parse_deletion(request), Deletion):
             return None
         block = blocks_by_namespace.get(request.namespace)
+        if block is None and is_metadata_only(request.old_object):  # It may be on any node.
+            block = next(iter(blocks_by_namespace.values()), None)
         if block is None and (node := get_string(request.old_object, "spec", "nodeName")):
             block = await self._find_block_on_node_cordon(node, blocks_by_namespace)
         if block is None or await self._is_decided_by_validating_webhook(request, change):

@@ -82,7 +82,7 @@ class OperatorScope:
         if request is None:
             return progress
         try:
-            target = await self._live.read_target(request.target, timeout=_READ_TIMEOUT)
+            target = await self._live.read_partial(request.target, timeout=_READ_TIMEOUT)
         except CannotDecideError:
             return progress
         if get_uid(target) != record.target_uid:
