@@ -2,9 +2,10 @@
 something new is in force, what everybody else pays, and how long a restore takes.
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
-`tamper`, `history`, `history-capacity`, `history-memory`, `volumes`, `deletions`, `stored-log` and
-`write-access`.
-It fails only on a wrong answer, or on a ratio to a baseline from the same run.
+`tamper`, `history`, `history-capacity`, `history-memory`, `volumes`, `deletions`, `stored-log`,
+`write-access`, `accident` and `accident-memory`.
+It fails only on a wrong answer, or on a ratio to a baseline from the same run. The last two parts
+also fail above the chart's memory limit.
 Copy the figures into the tables of docs/reference/performance.md.
 
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
@@ -25,6 +26,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from tests.bench import (
+    accident,
     bystanders,
     deletions,
     history,
@@ -57,6 +59,8 @@ _BY_NAME = (
     "deletions",
     "stored-log",
     "write-access",
+    "accident",
+    "accident-memory",
 )
 
 
@@ -123,6 +127,8 @@ def main(names: Sequence[str]) -> int:
         "deletions": deletions.main,
         "stored-log": stored_log.main,
         "write-access": write_access.main,
+        "accident": accident.main,
+        "accident-memory": history_capacity.accident_memory_main,
     }
     if unknown := [name for name in names if name not in known]:
         raise BenchError(f"there is no part {unknown[0]}. The parts are: {', '.join(known)}")

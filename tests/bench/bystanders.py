@@ -127,7 +127,7 @@ def start_control_plane(
                 for number in range(agents):
                     admin.create(path("agentidentities"), people.identity(f"agent-{number}"))
             if name == _ALWAYS:
-                _set_always_values(layout)
+                set_always_values(layout)
             if name == _FLOOR and serves_mutating_policies(admin):
                 admin.create(
                     path("mutatingadmissionpolicies"),
@@ -151,7 +151,7 @@ def start_control_plane(
         up.down(layout, progress)
 
 
-def _set_always_values(layout: Layout) -> None:
+def set_always_values(layout: Layout) -> None:
     with closing(Cluster.current(layout)) as cluster:
         spec = {"recordDeletions": "Always", "retainVolumes": "Always"}
         cluster.api.patch(DEFAULT, {"spec": spec})

@@ -81,6 +81,12 @@ def _read_resident_megabytes(cluster, process):
     return int(status.partition("VmRSS:")[2].split()[0]) // 1024
 
 
+def count_config_maps(cluster):
+    """Counts the history's ConfigMaps without reading them. All but a few are entries."""
+    page = cluster.api.get(path("configmaps", namespace="countersign-history"), limit=1)
+    return len(page["items"]) + page["metadata"].get("remainingItemCount", 0)
+
+
 def record_day(cluster):
     """Simulates one day of one agent: it creates and deletes a preview of 20 objects, runs 5 Helm
     upgrades of a 30 kB release, and sets 20 new images. Returns the history's ConfigMaps.

@@ -1,11 +1,13 @@
 """`python -m tests.bench history-capacity` measures how many changes a week the history holds, and
-what they take in etcd. `history-memory` measures the memory that a full history needs.
+what they take in etcd. `history-memory` measures the memory that a full history needs, and
+`accident-memory` does so for one that `recordDeletions: Always` has filled alone.
 
 An agent works for one simulated day on a real API server, and its entries are then multiplied.
 """
 
 import base64
 import itertools
+import os
 import sys
 import time
 import uuid
@@ -34,7 +36,7 @@ from countersign.features.undo.history.storage import (
     generate_entry_name,
 )
 from tests.bench import history, large
-from tests.bench.bystanders import start_control_plane
+from tests.bench.bystanders import set_always_values, start_control_plane
 from tests.bench.etcd import put_into_etcd
 from tests.bench.measuring import peak_megabytes, report_figure
 from tests.bench.stored_log import read_etcd_mib
@@ -72,12 +74,29 @@ def memory_main() -> int:
         total = max(_MAX_ENTRIES) * _ALL_POOLS // 20
         _write_entries(cluster, itertools.islice(_generate_small_entries(day), total - len(day)))
         print(f"\nmaxEntries {max(_MAX_ENTRIES)} allows {total} entries.")
-        _start_evicting_operator(cluster, total)
+        _start_evicting_operator(cluster, int(0.995 * total * 20 / len(_MIX)))
         time.sleep(60)  # The peak rises over the first prunes.
         for process in ("webhook", "operator"):
             peak = peak_megabytes(large.read_pid(process))
             report_figure(f"the {process}'s peak memory", peak, large.MEMORY_LIMIT, "MiB")
     return 0
+
+
+def accident_memory_main() -> int:
+    max_entries = int(os.environ.get("BENCH_MAX_ENTRIES", max(_MAX_ENTRIES)))
+    total = max_entries * _ALL_POOLS // 20
+    written = int(1.005 * total)
+    with _start_cluster() as (cluster, day):
+        deletions = _generate_small_entries(day, [(DELETE, True)])
+        _write_entries(cluster, itertools.islice(deletions, written))
+        print(f"\nmaxEntries {max_entries} allows {total} entries. {written} deletions are stored.")
+        _start_evicting_operator(cluster, max_entries)
+        set_always_values(large.LAYOUT)
+        time.sleep(60)  # The peak rises over the first prunes.
+        remaining = history.count_config_maps(cluster)
+        is_full = 0.99 * total < remaining < written
+        print(f"  {remaining} remain, which {'matches' if is_full else 'MISSES'} the store's size")
+        return int(large.misses_memory_limit() or not is_full)
 
 
 @contextmanager
@@ -160,14 +179,16 @@ def _report_etcd(cluster: Cluster, day: Sequence[Copy]) -> None:
         print(f"{what} have added {grown:.1f} MiB to etcd's database.", flush=True)
 
 
-def _generate_small_entries(day: Sequence[Copy]) -> Iterator[large.Creation]:
+def _generate_small_entries(
+    day: Sequence[Copy], mix: Sequence[tuple[str, bool]] = _MIX
+) -> Iterator[large.Creation]:
     """The operator reads only the ConfigMaps' metadata, so none of these has a Secret."""
     deployments = {
         entry.operation: (entry, body)
         for entry, body in day
         if entry.place.resource == "deployments" and not entry.sealed
     }
-    for number, (operation, is_always) in enumerate(itertools.cycle(_MIX)):
+    for number, (operation, is_always) in enumerate(itertools.cycle(mix)):
         entry, body = deployments.get(operation, (deployments[UPDATE][0], b""))
         entry = entry._replace(operation=operation, always=is_always, size=len(body), destroys="")
         yield from _build_objects(_vary(entry, number), body)
@@ -186,10 +207,9 @@ def _write_entries(cluster: Cluster, config_maps: Iterator[large.Creation]) -> N
 
 
 @patch.object(localbackend, "PROCESS_READY_WITHIN", 300.0)
-def _start_evicting_operator(cluster: Cluster, entries: int) -> None:
-    """Its limits are a little too low, so that it must also evict."""
+def _start_evicting_operator(cluster: Cluster, limit: int) -> None:
+    """`limit` is its `maxEntries`, which must be a little too low, so that it also evicts."""
     reach = f"{_CONFIG_MAPS}/{REACH}"
-    limit = int(0.995 * entries * 20 / len(_MIX))
     began = time.monotonic()
     cluster.start_operator(
         COUNTERSIGN_HISTORY_MAX_ENTRIES=str(limit), COUNTERSIGN_HISTORY_MIB="1000"

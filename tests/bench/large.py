@@ -142,6 +142,15 @@ def read_pid(process: str) -> int:
     return int((LAYOUT.run / process).read_text().split()[0])
 
 
+def misses_memory_limit() -> bool:
+    """Prints each process's peak since its start, and returns True if one is too high."""
+    peaks = {process: peak_megabytes(read_pid(process)) for process in _PROCESSES}
+    for process, peak in peaks.items():
+        verdict = "MISSES" if peak > MEMORY_LIMIT else "within"
+        print(f"  the {process}'s peak: {peak:.0f} MiB, {verdict} the limit of {MEMORY_LIMIT}")
+    return max(peaks.values()) > MEMORY_LIMIT
+
+
 def build_user_binding(name: str) -> Creation:
     return _build_role_binding("team-1", name, "ClusterRole/edit", {"kind": "User", "name": name})
 

@@ -115,7 +115,7 @@ def peak_megabytes(process: int) -> float:
 def misses_ratio(what: str, ratio: float, most: float, baseline: str) -> bool:
     """Prints a ratio to a baseline from the same run, and returns True if it is too high.
 
-    Only such a ratio may fail a benchmark, because any other figure depends on the machine.
+    A time may fail a benchmark only as such a ratio, because it depends on the machine.
     """
     verdict = "MISSES" if ratio > most else "within"
     print(f"  {what}: {ratio:.2f} times {baseline}, {verdict} the limit of {most}")
