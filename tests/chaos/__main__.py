@@ -10,13 +10,14 @@ import argparse
 import os
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from tests.chaos import report
+from tests.chaos import copies, report
+from tests.chaos.deletions import record_in_new_namespace
 from tests.chaos.faults import FAULTS, ChaosCluster, Fault
 from tests.chaos.ledger import Ledger, ResponseVerdict
-from tests.chaos.load import PRECIOUS, WORKPLACE, LoadGenerator
+from tests.chaos.load import PRECIOUS, WORKPLACE, LoadClient, LoadGenerator
 from tests.chaos.nodes import Nodes
 from tests.chaos.outages import OutageScenarios
 from tests.chaos.report import FaultResult, OutageCheck
@@ -67,7 +68,7 @@ def run_faults(
             "the cluster that is up has too few nodes: `make down` in its state folder, then again"
         )
     uids = create_users_and_namespaces(cluster)
-    rows = [run_fault_under_load(fault, stage, progress) for fault in faults]
+    rows = [run_fault_and_undo(fault, stage, progress) for fault in faults]
     checks: list[OutageCheck] = []
     if outages:
         parts = OutageScenarios(stage, progress)
@@ -122,14 +123,31 @@ def _is_namespace_intact(cluster: Cluster, name: str, uid: str) -> bool:
     )
 
 
-def run_fault_under_load(fault: Fault, stage: ChaosCluster, progress: Progress) -> FaultResult:
+def run_fault_and_undo(fault: Fault, stage: ChaosCluster, progress: Progress) -> FaultResult:
+    """Adds deletions of recorded Secrets to the load, and restores them after the fault."""
+    if not fault.records_deletions:
+        row = run_fault_under_load(fault, stage, progress)
+        row.cells[copies.HEADING] = "not tried"
+        return row
+    with record_in_new_namespace(stage.cluster) as deleter:
+        row = run_fault_under_load(fault, stage, progress, deleter.create_and_delete)
+        result = deleter.undo()
+    row.cells[copies.HEADING] = result.summarize()
+    row.complaints.extend(result.list_violations(gentle=fault.gentle))
+    _save_log(f"{fault.name} undo", result.output)
+    return row
+
+
+def run_fault_under_load(
+    fault: Fault, stage: ChaosCluster, progress: Progress, *more_work: Callable[[LoadClient], None]
+) -> FaultResult:
     """Injects one fault under load, and waits for full recovery."""
     if fault.prepare:
         fault.prepare(stage.cluster)
     ledger = Ledger(touches_server=fault.touches_server)
     whole: float | None = None
     failed = ""
-    load = LoadGenerator(stage.cluster, ledger)
+    load = LoadGenerator(stage.cluster, ledger, *more_work)
     with progress.step(fault.name), load:
         time.sleep(LEAD)
         begun = time.monotonic()
@@ -164,11 +182,13 @@ def _save_unexpected_responses(fault: Fault, ledger: Ledger, begun: float) -> No
         for each in ledger.asked
         if each.verdict != "right"
     ]
+    _save_log(fault.name, "\n".join(lines) + "\n")
+
+
+def _save_log(title: str, text: str) -> None:
     RESULTS.mkdir(parents=True, exist_ok=True)
     with suppress(OSError):
-        (RESULTS / f"{'-'.join(fault.name.replace('/', ' ').split())}.log").write_text(
-            "\n".join(lines) + "\n"
-        )
+        (RESULTS / f"{'-'.join(title.replace('/', ' ').split())}.log").write_text(text)
 
 
 if __name__ == "__main__":

@@ -59,12 +59,15 @@ class Fault:
 
     `gentle` marks planned maintenance, during which the webhook must decide every request. An
     approved deletion may be delayed while the leading operator changes (report.LONGEST_DELAY).
+
+    `records_deletions` is False if the fault installs a version without `recordDeletions`.
     """
 
     name: str
     act: Callable[[ChaosCluster], None]
     gentle: bool = False
     touches_server: bool = False
+    records_deletions: bool = True
     within: float = 60.0
     prepare: Callable[[Cluster], object] | None = None
 
@@ -182,6 +185,7 @@ FAULTS = (
     Fault(
         "back to an earlier version, and forward again",
         _downgrade_and_upgrade,
+        records_deletions=False,
         within=240,
         prepare=earlier.load_image,
     ),

@@ -1,6 +1,6 @@
 """Generates concurrent load from agents and humans while a fault is injected.
 
-The load is bounded: eight threads, each pausing between its requests.
+The load is bounded: at most nine threads, each pausing between its requests.
 """
 
 import secrets
@@ -122,10 +122,13 @@ class LoadClient:
 
 class LoadGenerator:
     """A context manager. On exit, it finishes every change that it started, or gives up after
-    IN_THE_END seconds.
+    IN_THE_END seconds. A person repeats each of `more_work` in a thread of its own.
     """
 
-    def __init__(self, cluster: Cluster, ledger: Ledger) -> None:
+    def __init__(
+        self, cluster: Cluster, ledger: Ledger, *more_work: Callable[[LoadClient], None]
+    ) -> None:
+        self._more_work = more_work
         self._cluster = cluster
         self._ledger = ledger
         self._stopped = threading.Event()
@@ -145,6 +148,8 @@ class LoadGenerator:
         self._start_thread("rogue", self._violate_agent_rules)
         self._start_thread("dave", self._run_human_namespace_lifecycle)
         self._start_thread("alice", self._run_human_namespace_lifecycle)
+        for work in self._more_work:
+            self._start_thread("dave", work)
         return self
 
     def __exit__(

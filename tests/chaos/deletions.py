@@ -1,0 +1,73 @@
+"""A person deletes Secrets under `recordDeletions: Always` during a fault, and then runs `undo`."""
+
+import base64
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import httpx
+
+from countersign.kube.times import render_time
+from tests.chaos.copies import Period, UndoResult
+from tests.chaos.ledger import TrafficKind
+from tests.chaos.load import LoadClient, generate_unique_name
+from tests.controlplane.api import path
+from tests.controlplane.cluster import Cluster
+from tests.controlplane.objects import TEAM, environment, manifest
+from tests.e2e._recording import wait_until_recording
+from tests.support.person import ShellUser
+
+
+class SecretDeleter:
+    def __init__(self, cluster: Cluster, namespace: str) -> None:
+        self._cluster = cluster
+        self._namespace = namespace
+        self._secrets = path("secrets", namespace=namespace)
+        self._since = render_time(datetime.now(UTC))
+        self._deleted: dict[str, Period] = {}
+
+    def create_and_delete(self, actor: LoadClient) -> None:
+        # The time in the name shows how far a lost Secret lies from a gap.
+        name = generate_unique_name(f"at-{datetime.now(UTC):%H-%M-%S}")
+        secret = manifest("Secret", name, data=_build_data(name))
+        answer = actor.ordinary(TrafficKind.PEOPLE, "POST", self._secrets, body=secret)
+        # A retry finds its work done if the first attempt's response was lost.
+        if answer is None or not (answer.ok or answer.status == httpx.codes.CONFLICT):
+            return
+        sent = time.time()  # kind's nodes use this machine's clock.
+        answer = actor.ordinary(TrafficKind.PEOPLE, "DELETE", f"{self._secrets}/{name}")
+        if answer is not None and (answer.ok or answer.status == httpx.codes.NOT_FOUND):
+            self._deleted[name] = Period(sent, time.time())
+
+    def undo(self) -> UndoResult:
+        selection = f"-n {self._namespace} --all-deletions --since {self._since}"
+        with TemporaryDirectory() as folder:
+            alice = ShellUser.at(self._cluster.paths, "alice", Path(folder))
+            ran = alice.run(f"kubectl countersign undo {selection} --yes", timeout=300)
+        restored = set()
+        for secret in self._cluster.api.list(self._secrets):
+            name = secret["metadata"]["name"]
+            if name in self._deleted and secret.get("data") == _build_data(name):
+                restored.add(name)
+        return UndoResult(self._deleted, restored, ran.code, ran.text)
+
+
+@contextmanager
+def record_in_new_namespace(cluster: Cluster) -> Iterator[SecretDeleter]:
+    """The namespace has its own environment, so that the other load keeps the chart's defaults."""
+    name = generate_unique_name("recorded")
+    cluster.namespace(name=name, labels={TEAM: name})
+    recording = environment(name, name, "Agents", recordDeletions="Always")
+    cluster.api.create(path("protectedenvironments"), recording)
+    try:
+        wait_until_recording(cluster, name)
+        yield SecretDeleter(cluster, name)
+    finally:
+        cluster.remove_environment(name)
+
+
+def _build_data(name: str) -> dict[str, str]:
+    return {"password": base64.b64encode(name.encode()).decode()}
