@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 _FEWEST = 3  # During a fault, one deletion may wait ten seconds for the webhook.
-_GAP = re.compile(r"Deletions from (\S+Z) to (\S+Z) may have no copy: ")
+_GAP = re.compile(r"Deletions from (\S+ \S+) UTC to (\S+ \S+) UTC may have no copy: ")
 HEADING = "Secrets deleted / restored / in gaps"
 
 
@@ -59,7 +59,8 @@ class UndoResult:
         unwrapped = " ".join(self.output.split())
         return sorted(
             Period(
-                datetime.fromisoformat(start).timestamp(), datetime.fromisoformat(end).timestamp()
+                datetime.fromisoformat(f"{start}Z").timestamp(),
+                datetime.fromisoformat(f"{end}Z").timestamp(),
             )
             for start, end in _GAP.findall(unwrapped)
         )

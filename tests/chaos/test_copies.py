@@ -5,10 +5,10 @@ import pytest
 from tests.chaos.copies import Period, UndoResult
 
 DELETED = {f"at-{second}": Period(second + 0.1, second + 0.2) for second in range(40)}
-GAPS = """Deletions from 1970-01-01T00:00:10Z to
-  1970-01-01T00:00:20Z may have no
+GAPS = """Deletions from 1970-01-01 00:00:10 UTC to
+  1970-01-01 00:00:20 UTC may have no
   copy: a crash.
-Deletions from 1970-01-01T00:00:15Z to 1970-01-01T00:00:25Z may have no copy: a stall.
+Deletions from 1970-01-01 00:00:15 UTC to 1970-01-01 00:00:25 UTC may have no copy: a stall.
 """
 
 

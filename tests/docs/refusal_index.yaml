@@ -70,6 +70,7 @@ Flux and Argo CD:
 - Agents may not change what Flux applies or prunes
 - Agents may not change what Argo CD applies or prunes
 - Agents may not change a source from which Flux may deploy
+- Another object may use this source
 - Resuming an object that somebody else suspended requires approval
 A label or annotation that deletes:
 - This label or annotation can make another tool delete data

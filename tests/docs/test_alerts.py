@@ -41,7 +41,7 @@ def test_alerts_use_only_existing_metrics() -> None:
     assert [
         rule["alert"]
         for rule in RULES
-        if not re.search(r"\b(?:countersign_\w+|up\{)", rule["expr"])
+        if not re.search(r"\b(?:countersign_\w+|up\{|apiserver_admission_\w+)", rule["expr"])
     ] == []
     assert [
         unknown for rule in RULES if (unknown := metrics.find_unknown_metrics(rule["expr"], there))

@@ -41,7 +41,8 @@ class Webhook:
 
     def __init__(self, shop):
         self.shop = shop
-        self.coverage = Coverage(unknown=[Period(BEGINNING, NOW - HOUR)])
+        self.coverage = Coverage()
+        self.coverage.unknown = [Period(BEGINNING, NOW - HOUR)]
         self.is_alive = True
         self.renew()
 

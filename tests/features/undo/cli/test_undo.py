@@ -13,6 +13,7 @@ from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
+from countersign.features.undo.cli.read.history_store import NO_HISTORY
 from countersign.kube.document import get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
@@ -53,6 +54,7 @@ def test_undo_lists_the_restorable_deletions(cluster):
             "6d",
             f"{get_program_name()} undo payments",
         ],
+        [NO_HISTORY],
     ]
 
 

@@ -10,6 +10,7 @@ from countersign.presentation.facts import list_key_facts_for_reviewer
 from countersign.presentation.request_view import parse_change_request_view
 from tests.operator._rounds import reconcile_requests
 from tests.support.objects import HOUR, KIRO, MINUTE, build_user_info
+from tests.support.oddities import keep_only_metadata
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import get_change_request_name
 from tests.webhook._reviews import set_owner_reference
@@ -200,6 +201,21 @@ def test_agent_can_delete_the_pod_of_its_own_job(harness):
     assert harness.send_review(
         "DELETE", "pods", {"metadata": build_owned_metadata("Job", "mine")}, None
     )["allowed"]
+
+
+@pytest.mark.usefixtures("waits")
+@pytest.mark.parametrize("is_readable", [True, False])
+def test_unreadable_pod_may_share_a_node_with_the_restricted_namespace(harness, is_readable):
+    harness.world.create("namespaces", "other")
+    pod = {"metadata": build_owned_metadata("ReplicaSet")}
+    harness.world.put(
+        "/api/v1/namespaces/other/pods/one", pod if is_readable else keep_only_metadata(pod)
+    )
+    eviction = {"metadata": {"name": "one"}}
+    answer = harness.send_review(
+        "CREATE", "pods", None, eviction, subResource="eviction", name="one", namespace="other"
+    )
+    assert answer["allowed"] == is_readable
 
 
 def test_pod_evictions_are_denied_only_while_approval_is_pending_and_are_never_recorded(harness):

@@ -7,7 +7,6 @@ All write the ConfigMap `COVERAGE`, by the API server's clock.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Final, NamedTuple
@@ -52,18 +51,18 @@ def overlaps(first: Period | Gap, second: Period | Gap) -> bool:
     return first.start <= second.end and second.start <= first.end
 
 
-@dataclass(slots=True)
 class Coverage:
-    unknown: list[Period] = field(default_factory=lambda: [Period(BEGINNING, FOREVER)])
-    """When no evidence was kept: nothing was always recorded, or an older release ran."""
-    served: list[Period] = field(default_factory=list)
-    """When a replica was ready."""
-    replicas: dict[str, Period] = field(default_factory=dict)
-    """For each that has not stopped cleanly: from its oldest unstored copy to its last renewal."""
-    gaps: list[Gap] = field(default_factory=list)
-    """Those that are certain. `infer_gaps` has the others."""
-    checked: datetime = BEGINNING
-    """When the operator last wrote."""
+    def __init__(self) -> None:
+        self.unknown = [Period(BEGINNING, FOREVER)]
+        """When no evidence was kept: nothing was always recorded, or an older release ran."""
+        self.served: list[Period] = []
+        """When a replica was ready."""
+        self.replicas: dict[str, Period] = {}
+        """For each that has not stopped cleanly: its oldest unstored copy, and its last renewal."""
+        self.gaps: list[Gap] = []
+        """Those that are certain. `infer_gaps` has the others."""
+        self.checked = BEGINNING
+        """When the operator last wrote."""
 
     @property
     def is_kept(self) -> bool:
@@ -134,21 +133,21 @@ def merge_gaps(gaps: Iterable[Gap]) -> list[Gap]:
 
 def parse_coverage(config_map: JsonObject, now: datetime) -> Coverage:
     """`config_map` is empty if there is none. If it is damaged, its whole life is a gap."""
+    coverage = Coverage()
     if not config_map:
-        return Coverage()
+        return coverage
     try:
         stored = parse_json(get_string(config_map, "data", COVERAGE))
-        return Coverage(
-            unknown=list(map(_parse_period, stored["unknown"])),
-            served=list(map(_parse_period, stored["served"])),
-            replicas={name: _parse_period(last) for name, last in stored["replicas"].items()},
-            gaps=[Gap(*_parse_period(gap), str(gap[2]), str(gap[3])) for gap in stored["gaps"]],
-            checked=_parse_time(stored["checked"]),
-        )
+        coverage.unknown = list(map(_parse_period, stored["unknown"]))
+        coverage.served = list(map(_parse_period, stored["served"]))
+        coverage.replicas = {name: _parse_period(last) for name, last in stored["replicas"].items()}
+        coverage.gaps = [Gap(*_parse_period(gap), *map(str, gap[2:4])) for gap in stored["gaps"]]
+        coverage.checked = _parse_time(stored["checked"])
     except (ValueError, LookupError, TypeError, AttributeError):
         created = parse_optional_time(get_string(config_map, "metadata", "creationTimestamp"))
-        gap = Gap(created or BEGINNING, now, "the evidence of recording was damaged")
-        return Coverage(gaps=[gap])
+        coverage = Coverage()
+        coverage.gaps = [Gap(created or BEGINNING, now, "the evidence of recording was damaged")]
+    return coverage
 
 
 def build_coverage_config_map(coverage: Coverage, previous: JsonObject) -> Json:
