@@ -1,6 +1,8 @@
 """A deletion that is always recorded returns, or `undo` names the gap in which it was made."""
 
+import socket
 import time
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from threading import Thread
 
@@ -8,6 +10,7 @@ import httpx
 import pytest
 
 from countersign.features.undo.history.coverage import Period, parse_coverage
+from countersign.http.server import MAX_CONNECTIONS
 from countersign.kube.times import render_time
 from tests.compatibility import released
 from tests.controlplane import chart, waiting
@@ -96,6 +99,15 @@ def test_short_stall_loses_nothing_and_other_faults_are_named(own, undo):
 
     url = find_webhook_entry(own)["clientConfig"]["url"]
     assert httpx.post(url, content=b'{"kind":', verify=False, trust_env=False).is_error
+    assert "did not answer every request" in undo(since, 1)
+
+    since = wait_for_evidence(own)
+    address = httpx.URL(url)
+    with ExitStack() as crowd:
+        for _ in range(MAX_CONNECTIONS + 50):
+            crowd.enter_context(socket.create_connection((address.host, address.port)))
+        time.sleep(1)
+        delete_secret(own)
     assert "did not answer every request" in undo(since, 1)
 
     since = wait_for_evidence(own)

@@ -1,10 +1,12 @@
 """Tests the HTTPS server's limits and lifecycle over real connections."""
 
 import asyncio
+import gc
 import os
 import signal
 import ssl
 import threading
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -98,6 +100,21 @@ def test_connection_without_a_complete_request_is_closed(idling, clock):
         read_until_closed(connection)
     assert read_until_closed(silent) == b""
     assert stalled.recv(1) == b""
+
+
+def test_closed_connection_is_freed_without_a_garbage_collection():
+    freed = threading.Event()
+    with run_webhook_server() as started:
+        connection = started.open_tls_connection()
+        connection.sendall(build_http_request(build_admission_review()))
+        read_http_response(connection)
+        weakref.finalize(*started.web.open, freed.set)
+        gc.disable()
+        try:
+            connection.close()
+            assert freed.wait(10)
+        finally:
+            gc.enable()
 
 
 def test_incomplete_body_times_out_with_408(impatient):

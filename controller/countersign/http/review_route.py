@@ -178,7 +178,7 @@ async def _call_within_limits(
             except InvalidReviewError as error:
                 if answer_unreadable is None or error.status not in _UNREADABLE:
                     raise
-                is_busy = error.status is HTTPStatus.TOO_MANY_REQUESTS
+                is_busy = error.status is not HTTPStatus.REQUEST_ENTITY_TOO_LARGE
                 header = decode_review_header(reader.start, is_busy=is_busy)
                 if header is None:
                     raise

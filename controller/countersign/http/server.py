@@ -6,6 +6,7 @@ connections, does not expose the client's certificate, and closes its port at th
 """
 
 import asyncio
+import math
 import signal
 import socket
 import ssl
@@ -42,6 +43,9 @@ uvicorn stops reading a body at half of this, so any more bytes are oversized he
 after the response.
 """
 
+# By default, each connection's TLS buffers grow to about a megabyte, which a burst multiplies.
+_READ_AHEAD_BYTES: Final = 32 * 1024
+
 
 class HttpServer(uvicorn.Server):
     """A uvicorn server that keeps answering for `drain` seconds after SIGTERM.
@@ -65,6 +69,8 @@ class HttpServer(uvicorn.Server):
         self.most = most
         self.draining = False
         self.open: set[Connection] = set()
+        self.overflowed_at = -math.inf
+        """When it last closed a connection to make room for another."""
         config = uvicorn.Config(
             app,
             http=partial(AcceptProtocol, self),  # type: ignore[arg-type]  # uvicorn expects a protocol class but only calls it, so a factory works too
@@ -127,8 +133,10 @@ class Connection(HttpToolsProtocol):
 
     def start_handshake(self, client_socket: socket.socket) -> None:
         self._socket = client_socket
+        client_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _READ_AHEAD_BYTES)
         self.web.open.add(self)
         if len(self.web.open) > self.web.most:
+            self.web.overflowed_at = time.monotonic()
             min(self.web.open, key=lambda each: each._idle_since)._close_connection()  # noqa: SLF001  (others of our own)
         self._close_when_idle()
         self._greeting = asyncio.create_task(self._run_tls_handshake())
@@ -165,6 +173,8 @@ class Connection(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # uvicorn narrows the parameter's type in the same way
         self._tls = transport
+        if set_limits := getattr(transport, "set_read_buffer_limits", None):  # only with TLS
+            set_limits(high=_READ_AHEAD_BYTES)
         self.client_name = get_common_name(transport.get_extra_info("peercert"))
         super().connection_made(transport)
 
@@ -178,6 +188,9 @@ class Connection(HttpToolsProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._remove_from_open_connections()
         super().connection_lost(exc)
+        # These refer back to this object, whose buffers would stay until a full garbage collection.
+        self.app_state.clear()
+        self.scope = self.cycle = None  # type: ignore[assignment]  # as before the first request
 
 
 def get_common_name(certificate: Mapping[str, Any] | None) -> str:

@@ -1,6 +1,8 @@
 """The routes that pass deletions to always.py, and allow them."""
 
+import time
 from http import HTTPStatus
+from typing import Final
 
 from fastapi import APIRouter, Request, Response
 
@@ -11,6 +13,10 @@ from countersign.features.undo.history.coverage_reporter import CoverageReporter
 from countersign.features.undo.history.webhook_configuration import BURST_TIMEOUT
 from countersign.http.admission_review import decode_admission_review, encode_admission_response
 from countersign.http.review_route import HttpReply, create_admission_review_router
+from countersign.http.server import Connection
+
+# With fewer, a caller that hangs up has more likely pressed Ctrl-C than run out of time.
+_BURST_CONNECTIONS: Final = 100
 
 
 def build_deletion_router(
@@ -26,14 +32,22 @@ def build_deletion_router(
 
     async def record_deletion(request: Request) -> Response:
         review = decode_admission_review(await request.body())
-        return await record_and_allow(review, request.state.waited)
+        connection: Connection = request.state.connection
+        is_burst = len(connection.web.open) > _BURST_CONNECTIONS
+        reply = await record_and_allow(review, request.state.waited)
+        # Calls that end before they get here leave no trace, so go by what happens beside them.
+        has_overflowed = time.monotonic() - connection.web.overflowed_at < BURST_TIMEOUT
+        if has_overflowed or (is_burst and connection not in connection.web.open):
+            report_loss()
+        return reply
+
+    def report_loss() -> None:
+        coverage.report_gap("the webhook did not answer every request", seconds=BURST_TIMEOUT)
 
     router = create_admission_review_router(
         # If there is no memory for the object, its header is enough to record the loss.
         answer_unreadable=lambda header, _status: record_and_allow(header, BURST_TIMEOUT),
-        report_loss=lambda: coverage.report_gap(
-            "the webhook did not answer every request", seconds=BURST_TIMEOUT
-        ),
+        report_loss=report_loss,
     )
     for path in paths:
         router.post(path)(record_deletion)
