@@ -59,10 +59,21 @@ def _build_cluster_role_steps():
     }
 
 
+def _build_secret_steps():
+    secrets = path("secrets", namespace="default")
+    return {
+        "secrets create": lambda api, number: api.request(
+            "POST", secrets, manifest("Secret", f"s-{number}", data=_DATA)
+        ),
+        "secrets delete": lambda api, number: api.request("DELETE", f"{secrets}/s-{number}"),
+    }
+
+
 def _compare_requests(recording, plain):
     deletions = []
     others = []
-    for kind, step in {**build_request_steps(), **_build_cluster_role_steps()}.items():
+    steps = {**build_request_steps(), **_build_secret_steps(), **_build_cluster_role_steps()}
+    for kind, step in steps.items():
         turns = [(each.api_as("alice"), []) for each in (recording, plain)]
         is_deletion = kind.endswith("delete")
         for number in range(REQUESTS):

@@ -58,15 +58,16 @@ def install(cluster, tree, **values):
 def wait_for_evidence(cluster):
     """Returns a value for `--since` that lies after all gaps."""
 
-    def find_time():
+    def is_recording():
         now = datetime.now(UTC).replace(microsecond=0)
         stored = cluster.api.get(EVIDENCE) if cluster.api.exists(EVIDENCE) else {}
         coverage = parse_coverage(stored, now)
         is_served = coverage.served and coverage.served[-1].end > now
         is_over = all(gap.end < now for gap in (*coverage.gaps, *coverage.infer_gaps(now)))
-        return is_served and is_over and coverage.is_known(Period(now, now)) and render_time(now)
+        return is_served and is_over and coverage.is_known(Period(now, now))
 
-    return waiting.until(find_time, "the webhook was to be recording", timeout=90)
+    waiting.until(is_recording, "the webhook was to be recording", timeout=90)
+    return render_time(datetime.now(UTC))
 
 
 def delete_secret(cluster):

@@ -45,6 +45,7 @@ after the response.
 
 # By default, each connection's TLS buffers grow to about a megabyte, which a burst multiplies.
 _READ_AHEAD_BYTES: Final = 32 * 1024
+_IDLE_CONNECTIONS: Final = 75  # what three API servers keep open
 
 
 class HttpServer(uvicorn.Server):
@@ -84,6 +85,10 @@ class HttpServer(uvicorn.Server):
             timeout_graceful_shutdown=SHUTDOWN_TIMEOUT,
         )
         super().__init__(config)
+
+    @property
+    def is_in_burst(self) -> bool:
+        return len(self.open) > _IDLE_CONNECTIONS
 
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:  # noqa: ARG002  (the signature of a signal handler)
         self.draining = True
@@ -133,7 +138,8 @@ class Connection(HttpToolsProtocol):
 
     def start_handshake(self, client_socket: socket.socket) -> None:
         self._socket = client_socket
-        client_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _READ_AHEAD_BYTES)
+        if self.web.is_in_burst:  # Otherwise it would only slow down a distant API server.
+            client_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _READ_AHEAD_BYTES)
         self.web.open.add(self)
         if len(self.web.open) > self.web.most:
             self.web.overflowed_at = time.monotonic()

@@ -45,7 +45,9 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
     writer = HistoryEntryWriter(api, counter, creations, store=store)
     # These objects are already deleted, so their copies wait as long as the API server allows.
     always_writer = HistoryEntryWriter(api, counter, creations, store=store, write_timeout=60)
-    crd_objects = CrdObjectCopier(api, always_writer, namespace=settings.namespace)
+    clock = context.server_clock
+    coverage = CoverageReporter(CoverageStore(api, clock, store=store), clock)
+    crd_objects = CrdObjectCopier(api, always_writer, coverage, namespace=settings.namespace)
     shares = FullShares(api, dependencies.clock, store=store)
     rule = CopyRule(writer, creations, shares, with_secrets=settings.history_secrets)
     recorder = HistoryRecorder(
@@ -70,8 +72,6 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         context.log_attempt(review)
         return await endpoint.answer_review(review)
 
-    clock = context.server_clock
-    coverage = CoverageReporter(CoverageStore(api, clock, store=store), clock)
     always = AlwaysRecorder(
         dependencies.state,
         dependencies.clock,

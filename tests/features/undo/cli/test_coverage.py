@@ -101,6 +101,28 @@ def test_gap_counts_for_a_named_object_only_if_it_has_dependents(shop, webhook):
     assert (shop.undo("shop/key"), shop.undo("shop/owner")) == (0, 1)
 
 
+def test_custom_resource_may_have_lost_all_its_dependents(shop, webhook):
+    delete(shop, create(shop, "books", "Ledger"))
+    assert shop.undo("shop/books", privileged=True, dry_run=True) == 0
+    webhook.renew(GAP)
+    assert shop.undo("shop/books", privileged=True) == 1
+
+
+@pytest.mark.parametrize(("minutes", "status"), [(-10, 0), (-3, 1), (3, 1), (10, 0)])
+def test_copy_that_the_namespace_itself_lost_counts_for_minutes(shop, webhook, minutes, status):
+    delete_namespace(shop)
+    at = shop.time + minutes * MINUTE
+    webhook.renew(Gap(at, at, "it failed", "shop"))
+    assert shop.undo("shop") == status
+
+
+def test_namespace_that_is_gone_may_have_had_the_selected_labels(shop, webhook):
+    record_always(shop, selector={"matchLabels": {"tier": "production"}})
+    shop.add_namespace("other")
+    webhook.renew(GAP)
+    assert [shop.undo(namespace=name, since=NOW) for name in ("gone", "other")] == [1, 0]
+
+
 @pytest.mark.parametrize(("seconds", "status"), [(-60, 0), (0, 1), (50, 1), (70, 0)])
 def test_gap_counts_until_a_minute_after_a_namespaces_last_copy(shop, webhook, seconds, status):
     delete_namespace(shop)

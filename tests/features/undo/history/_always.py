@@ -51,7 +51,8 @@ def record(harness, *requests, coverage=None, drive=None):
     registry = CollectorRegistry()
     counter = create_changes_counter(registry)
     writer = HistoryEntryWriter(harness.api, counter, None, store=STORE)
-    crd_objects = CrdObjectCopier(harness.api, writer, namespace="countersign")
+    coverage = coverage or build_reporter(harness)
+    crd_objects = CrdObjectCopier(harness.api, writer, coverage, namespace="countersign")
     recorder = always.AlwaysRecorder(
         context.dependencies.state,
         context.dependencies.clock,
@@ -59,7 +60,7 @@ def record(harness, *requests, coverage=None, drive=None):
         writer,
         counter,
         crd_objects=crd_objects,
-        coverage=coverage or build_reporter(harness),
+        coverage=coverage,
     )
 
     async def send():

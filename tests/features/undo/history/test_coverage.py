@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from countersign.api.protected_kinds import CRDS
 from countersign.features.undo.history import always
 from countersign.features.undo.history.coverage import (
     FOREVER,
@@ -18,7 +19,15 @@ from countersign.features.undo.history.coverage import (
 )
 from countersign.features.undo.history.webhook_configuration import adapt_to_bursts
 from countersign.kube.api import ApiError, ConflictError
-from tests.features.undo.history._always import build_deletion, build_reporter, list_entries, record
+from tests.features.undo.history._always import (
+    build_cluster_deletion,
+    build_deletion,
+    build_reporter,
+    create_crd,
+    create_store,
+    list_entries,
+    record,
+)
 from tests.features.undo.history._recorded import STORE
 from tests.policies._hardened import SITE
 from tests.support.objects import NOW
@@ -190,6 +199,14 @@ def test_lost_copy_is_a_gap_in_its_namespace_as_soon_as_that_can_be_stored(pods,
     assert [(gap.start, gap.namespace) for gap in pods.list_gaps()] == [(lost, "payments")]
 
 
+def test_lost_copy_of_a_crds_object_is_a_gap_in_that_objects_namespace(pods, harness):
+    create_store(harness, "one")
+    harness.api.failing = {("POST", ENTRIES): ApiError(403, "quota")}
+    record(harness, build_cluster_deletion(CRDS, create_crd(harness)), coverage=pods.first)
+    pods.run(5)
+    assert {gap.namespace for gap in pods.list_gaps()} == {"", "payments"}
+
+
 def test_copy_that_a_full_queue_drops_is_a_gap(pods, harness, monkeypatch):
     monkeypatch.setattr(always, "_MAX_QUEUED_BYTES", 0)
     record(harness, build_deletion(), coverage=pods.first)
@@ -271,10 +288,12 @@ def test_time_without_the_setting_is_no_gap_and_costs_no_writes(pods):
 
 
 @pytest.mark.parametrize(
-    "text", ["", "[]", '{"unknown": 1}', '{"unknown": [["2026-01-01", "2026-01-02"]]}']
+    "text", [None, "", "[]", '{"unknown": 1}', '{"unknown": [["2026-01-01", "2026-01-02"]]}']
 )
 def test_damaged_evidence_becomes_a_gap(pods, text):
     pods.world.objects[EVIDENCE]["data"]["coverage"] = text
+    if text is None:
+        pods.world.drop(EVIDENCE)
     assert pods.find_causes(pods.run(30)) == set()
     assert pods.find_causes(pods.before) == {"the evidence of recording was damaged"}
     assert pods.read().is_kept

@@ -27,7 +27,6 @@ from countersign.features.undo.history.drafts import (
     is_recordable,
     mark_as_always_recorded,
 )
-from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
 from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, get_token_account_uid
 from countersign.kube.api import Clock
@@ -142,7 +141,7 @@ class AlwaysRecorder:
         async with self._slots:
             failure = await self._writer.write(draft)
         if failure:
-            self._report_gap(draft.entry.place, self._clock.monotonic() - began)
+            self._coverage.report_lost_copy(draft.entry.place, self._clock.monotonic() - began)
             self._note_failure()
         else:
             self._failing_since = None
@@ -154,13 +153,8 @@ class AlwaysRecorder:
             self._failing_since = now
         self._should_wait = now - self._failing_since < _FAILURES_TOLERATED
 
-    def _report_gap(self, place: ObjectLocation, seconds: float = 0) -> None:
-        namespace = place.effective_namespace
-        where = f"in namespace {namespace}" if namespace else "outside namespaces"
-        self._coverage.report_gap(f"one {where} could not be stored", namespace, seconds=seconds)
-
     def _report_loss(self, request: Request, why: str) -> None:
         target = f"{request.kind} {request.namespace}/{request.target_name}"
         _log.error("not kept: DELETE of %a by %a: %s", target, request.user.username, why)
         self._changes_counter.labels("false").inc()
-        self._report_gap(locate_object(request))
+        self._coverage.report_lost_copy(locate_object(request))

@@ -2,7 +2,6 @@
 
 import time
 from http import HTTPStatus
-from typing import Final
 
 from fastapi import APIRouter, Request, Response
 
@@ -14,9 +13,6 @@ from countersign.features.undo.history.webhook_configuration import BURST_TIMEOU
 from countersign.http.admission_review import decode_admission_review, encode_admission_response
 from countersign.http.review_route import HttpReply, create_admission_review_router
 from countersign.http.server import Connection
-
-# With fewer, a caller that hangs up has more likely pressed Ctrl-C than run out of time.
-_BURST_CONNECTIONS: Final = 100
 
 
 def build_deletion_router(
@@ -33,7 +29,7 @@ def build_deletion_router(
     async def record_deletion(request: Request) -> Response:
         review = decode_admission_review(await request.body())
         connection: Connection = request.state.connection
-        is_burst = len(connection.web.open) > _BURST_CONNECTIONS
+        is_burst = connection.web.is_in_burst  # Otherwise a caller that hangs up means Ctrl-C.
         reply = await record_and_allow(review, request.state.waited)
         # Calls that end before they get here leave no trace, so go by what happens beside them.
         has_overflowed = time.monotonic() - connection.web.overflowed_at < BURST_TIMEOUT

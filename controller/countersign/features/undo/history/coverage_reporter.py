@@ -19,6 +19,7 @@ from countersign.features.undo.history.coverage import (
     merge_gaps,
 )
 from countersign.features.undo.history.coverage_store import CoverageStore
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.api import Clock
 
 _TICK: Final = 0.25  # seconds
@@ -43,6 +44,11 @@ class CoverageReporter:
         now = self._clock.now()
         gap = Gap(now - timedelta(seconds=seconds), now + _DELETION_DELAY, cause, namespace)
         self._gaps = merge_gaps([*self._gaps, gap])
+
+    def report_lost_copy(self, place: ObjectLocation, seconds: float = 0) -> None:
+        namespace = place.effective_namespace
+        where = f"in namespace {namespace}" if namespace else "outside namespaces"
+        self.report_gap(f"one {where} could not be stored", namespace, seconds=seconds)
 
     def report_backlog(self, write: asyncio.Task[None]) -> None:
         """Note that a deletion goes on before its copy is stored, so a crash would lose that."""

@@ -11,6 +11,7 @@ from countersign.features.undo.history.coverage import (
     parse_coverage,
 )
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
+from countersign.kube.document import Json
 
 _log: Final = logging.getLogger(__name__)
 
@@ -23,6 +24,8 @@ class CoverageStore:
         self._api = api
         self._clock = clock
         self._collection = f"/api/v1/namespaces/{store}/configmaps"
+        # If evidence that is being kept disappears, this is what is left of it, which is damage.
+        self._remains: Json = {}
 
     async def update(self, change: Callable[[Coverage], object]) -> bool:
         """Return whether the change is stored. After a conflict, `change` is called again."""
@@ -43,8 +46,10 @@ class CoverageStore:
             stored = await self._api.get(path, timeout=_TIMEOUT)
         except NotFoundError:
             stored = {}
-        coverage = parse_coverage(stored, self._clock.now())
+        coverage = parse_coverage(stored or self._remains, self._clock.now())
         change(coverage)
+        if stored:
+            self._remains = {"metadata": stored["metadata"]} if coverage.is_kept else {}
         wanted = build_coverage_config_map(coverage, stored)
         if not stored and coverage.is_kept:
             await self._api.create(self._collection, wanted, timeout=_TIMEOUT)

@@ -17,6 +17,7 @@ from countersign.api.names import GROUP
 from countersign.api.protected_kinds import CRDS
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
+from countersign.features.undo.history.coverage_reporter import CoverageReporter
 from countersign.features.undo.history.crd_limits import MAX_CRD_BYTES, MAX_CRD_OBJECTS
 from countersign.features.undo.history.drafts import (
     Draft,
@@ -65,7 +66,10 @@ class _Copies:
 class CrdObjectCopier:
     """`namespace` is Countersign's own, whose objects are not copied."""
 
-    def __init__(self, api: Api, writer: HistoryEntryWriter, *, namespace: str) -> None:
+    def __init__(
+        self, api: Api, writer: HistoryEntryWriter, coverage: CoverageReporter, *, namespace: str
+    ) -> None:
+        self._coverage = coverage
         self._api = api
         self._writer = writer
         self._own_namespaces = (namespace, get_history_namespace(namespace))
@@ -160,7 +164,8 @@ class CrdObjectCopier:
         """Several calls share `remaining`, since a task for each copy would take more memory."""
         for copy in remaining:
             async with self._write_slots:
-                await self._writer.write(copy)
+                if await self._writer.write(copy):
+                    self._coverage.report_lost_copy(copy.entry.place)
 
 
 def _locate_objects(crd: JsonObject) -> ObjectLocation:

@@ -21,6 +21,7 @@ from countersign.features.undo.cli.select.evictions import LONGEST_RELEASE
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.unrecorded import is_always_recorded
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.coverage import (
     ANY_NAMESPACE,
     FOREVER,
@@ -31,6 +32,7 @@ from countersign.features.undo.history.coverage import (
     overlaps,
 )
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.history.kinds import is_custom_resource_group
 
 # The last objects of a cascade may be the missing ones. The namespace controller retries this often.
 _LONGEST_PAUSE: Final = timedelta(minutes=1)
@@ -41,6 +43,14 @@ _POLLS: Final = 24  # enough for two renewals
 class _Window(NamedTuple):
     namespace: str
     period: Period
+    margin: timedelta = timedelta()
+    """A copy that was lost in this very namespace also counts this long before and after."""
+
+    def includes(self, gap: Gap) -> bool:
+        start, end = self.period
+        margin = self.margin if gap.namespace == self.namespace != ANY_NAMESPACE else timedelta()
+        is_near = overlaps(gap, Period(start - margin, end + margin))
+        return is_near and is_in_namespace(gap, self.namespace)
 
 
 def find_missed_deletions(
@@ -94,14 +104,15 @@ def _list_windows(
         if entry.place.qualified_resource == "namespaces":
             # A tool may have deleted its contents first, one by one.
             parts += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
-        elif len(parts) == 1:
+        # The dependents of a custom resource may all be missing.
+        elif len(parts) == 1 and not is_custom_resource_group(entry.place.group):
             continue
         times = [part.at for part in parts]
         # Those times are by a node's clock, and the gaps by the API server's.
         stored = filter(None, (selection.history.stored.get(part.name) for part in parts))
         times += [item.created for item in stored if item.created]
         period = Period(min(times), max(times) + _LONGEST_PAUSE)
-        yield _Window(entry.place.effective_namespace or ANY_NAMESPACE, period)
+        yield _Window(entry.place.effective_namespace or ANY_NAMESPACE, period, LONGEST_PRUNE)
 
 
 def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -> list[_Window]:
@@ -114,7 +125,7 @@ def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]
     """A replica may have crashed since its last renewal, and only its next one disproves that."""
 
     def is_relevant(gap: Gap) -> bool:
-        return any(is_in_namespace(gap, name) and overlaps(gap, span) for name, span in windows)
+        return any(window.includes(gap) for window in windows)
 
     coverage = first
     for _ in range(_POLLS):

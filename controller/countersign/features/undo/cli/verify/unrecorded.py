@@ -49,7 +49,7 @@ def is_always_recorded(context: Context, history: History, namespace: str) -> bo
         if entry.always and not (entry.is_beside_approval or entry.is_cluster_copy):
             return True
     try:
-        return _has_recording_environment(context.cluster, namespace)
+        return _has_recording_environment(context.cluster, namespace, in_doubt=True)
     except KubectlError:
         return True
 
@@ -70,14 +70,19 @@ def _is_recorded(context: Context, history: History, wanted: HistoryFilter) -> b
     return bool(wanted.by) and _is_agent(context.cluster, wanted.by)
 
 
-def _has_recording_environment(cluster: KubectlClient, name: str) -> bool:
+def _has_recording_environment(
+    cluster: KubectlClient, name: str, *, in_doubt: bool = False
+) -> bool:
+    """With `in_doubt`, any selector may have matched a namespace that is gone."""
     labels = {"kubernetes.io/metadata.name": name}
     for namespace in get_existing_objects(cluster, "namespaces", [name]):
+        in_doubt = False
         labels |= get_string_map(namespace, "metadata", "labels")
     documents = list_all_pages(cluster, f"{API_ROOT}/protectedenvironments")
     return any(
-        environment.records_every_deletion and environment.covers_namespace(name, labels)
+        environment.covers_namespace(name, labels) or (in_doubt and name not in environment.exclude)
         for environment in map(parse_environment, documents)
+        if environment.records_every_deletion
     )
 
 
