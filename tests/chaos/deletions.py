@@ -10,14 +10,13 @@ from tempfile import TemporaryDirectory
 
 import httpx
 
-from countersign.kube.times import render_time
 from tests.chaos.copies import Period, UndoResult
 from tests.chaos.ledger import TrafficKind
 from tests.chaos.load import LoadClient, generate_unique_name
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import TEAM, environment, manifest
-from tests.e2e._recording import wait_until_recording
+from tests.e2e._recording import wait_for_evidence, wait_until_recording
 from tests.support.person import ShellUser
 
 
@@ -26,7 +25,7 @@ class SecretDeleter:
         self._cluster = cluster
         self._namespace = namespace
         self._secrets = path("secrets", namespace=namespace)
-        self._since = render_time(datetime.now(UTC))
+        self._since = wait_for_evidence(cluster)  # An earlier fault's gap must excuse nothing.
         self._deleted: dict[str, Period] = {}
 
     def create_and_delete(self, actor: LoadClient) -> None:

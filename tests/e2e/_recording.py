@@ -1,11 +1,16 @@
 """Helpers for environments with `recordDeletions: Always`."""
 
 from contextlib import contextmanager
+from datetime import UTC, datetime
 
+from countersign.features.undo.history.coverage import Period, parse_coverage
+from countersign.kube.times import render_time
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT
 from tests.controlplane.sentinel import wait_for_admission_reload
+
+EVIDENCE = path("configmaps", "coverage", namespace="countersign-history")
 
 
 def find_webhook_entry(cluster):
@@ -26,6 +31,21 @@ def wait_until_recording(cluster, namespace, *, is_recording=True):
         lambda: is_selected() == is_recording, f"recording in {namespace} was to be {is_recording}"
     )
     wait_for_admission_reload(cluster.api)
+
+
+def wait_for_evidence(cluster):
+    """Returns a value for `--since` that lies after all gaps."""
+
+    def is_recording():
+        now = datetime.now(UTC).replace(microsecond=0)
+        stored = cluster.api.get(EVIDENCE) if cluster.api.exists(EVIDENCE) else {}
+        coverage = parse_coverage(stored, now)
+        is_served = coverage.served and coverage.served[-1].end > now
+        is_over = all(gap.end < now for gap in (*coverage.gaps, *coverage.infer_gaps(now)))
+        return is_served and is_over and coverage.is_known(Period(now, now))
+
+    waiting.until(is_recording, "the webhook was to be recording", timeout=90)
+    return render_time(datetime.now(UTC))
 
 
 @contextmanager

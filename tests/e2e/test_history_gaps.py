@@ -3,15 +3,12 @@
 import socket
 import time
 from contextlib import ExitStack
-from datetime import UTC, datetime
 from threading import Thread
 
 import httpx
 import pytest
 
-from countersign.features.undo.history.coverage import Period, parse_coverage
 from countersign.http.server import MAX_CONNECTIONS
-from countersign.kube.times import render_time
 from tests.compatibility import released
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
@@ -19,7 +16,7 @@ from tests.controlplane.objects import manifest, unique_name
 from tests.controlplane.paths import ROOT
 from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e import _life, _versions
-from tests.e2e._recording import find_webhook_entry, webhook_dead, webhook_frozen
+from tests.e2e._recording import find_webhook_entry, wait_for_evidence, webhook_dead, webhook_frozen
 
 pytestmark = [
     pytest.mark.local_only(reason="stops and replaces Countersign's processes"),
@@ -28,7 +25,6 @@ pytestmark = [
 ]
 LAST_WITHOUT_EVIDENCE = "47a7c422"
 SECRETS = path("secrets", namespace="shop")
-EVIDENCE = path("configmaps", "coverage", namespace=_versions.HISTORY)
 CAVEAT = "down or slow"
 
 
@@ -53,21 +49,6 @@ def install(cluster, tree, **values):
     default = _life.get_chart_values(cluster).get("default", {}) | {"recordDeletions": "Always"}
     _versions.install(cluster, tree, default=default, **values)
     cluster.namespace(name="shop")
-
-
-def wait_for_evidence(cluster):
-    """Returns a value for `--since` that lies after all gaps."""
-
-    def is_recording():
-        now = datetime.now(UTC).replace(microsecond=0)
-        stored = cluster.api.get(EVIDENCE) if cluster.api.exists(EVIDENCE) else {}
-        coverage = parse_coverage(stored, now)
-        is_served = coverage.served and coverage.served[-1].end > now
-        is_over = all(gap.end < now for gap in (*coverage.gaps, *coverage.infer_gaps(now)))
-        return is_served and is_over and coverage.is_known(Period(now, now))
-
-    waiting.until(is_recording, "the webhook was to be recording", timeout=90)
-    return render_time(datetime.now(UTC))
 
 
 def delete_secret(cluster):
