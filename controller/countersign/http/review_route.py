@@ -90,7 +90,8 @@ def create_admission_review_router(
     """A router whose routes are ReviewRoutes, and count their requests in `counters`.
 
     `report_loss` is for reviews that nobody would send again. These wait for memory, for as many
-    seconds as `request.state.waited` then says, and it is called for each that gets an HTTP error.
+    seconds as `request.state.waited` then says, and it is called for each that gets an HTTP error,
+    unless its caller lacks the client certificate.
     """
     members = {
         "counters": counters,
@@ -141,7 +142,7 @@ class ReviewRoute(APIRoute):
                     call_endpoint, request, answer_unreadable, may_wait=report_loss is not None
                 )
             except InvalidReviewError as error:
-                if report_loss is not None:
+                if report_loss is not None and error.status is not HTTPStatus.FORBIDDEN:
                     report_loss()
                 if counters is not None:
                     counters.count_malformed_request(error.status)
