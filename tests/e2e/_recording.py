@@ -3,7 +3,7 @@
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from countersign.features.undo.history.coverage import Period, parse_coverage
+from countersign.features.undo.history.coverage import RENEWAL_INTERVAL, Period, parse_coverage
 from countersign.kube.times import render_time
 from tests.controlplane import waiting
 from tests.controlplane.api import path
@@ -41,7 +41,8 @@ def wait_for_evidence(cluster):
         stored = cluster.api.get(EVIDENCE) if cluster.api.exists(EVIDENCE) else {}
         coverage = parse_coverage(stored, now)
         is_served = coverage.served and coverage.served[-1].end > now
-        is_over = all(gap.end < now for gap in (*coverage.gaps, *coverage.infer_gaps(now)))
+        inferred = coverage.infer_gaps(now - RENEWAL_INTERVAL)  # Replicas renew at different times.
+        is_over = all(gap.end < now for gap in (*coverage.gaps, *inferred))
         return is_served and is_over and coverage.is_known(Period(now, now))
 
     waiting.until(is_recording, "the webhook was to be recording", timeout=90)
