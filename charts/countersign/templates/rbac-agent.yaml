@@ -134,7 +134,7 @@ rules:
   verbs: {{ $read }}
 ---
 # An agent reads the status of its change requests, and gives its reason in the annotation kube-countersign.dev/reason. An admission
-# policy limits what it may patch. An agent that has the role above in only some namespaces is bound to this one too.
+# policy limits what it may patch. An agent that has the role above in only some namespaces is bound to this one too, and so are sponsors.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

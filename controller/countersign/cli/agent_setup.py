@@ -38,7 +38,7 @@ def build_agent_manifests(
     `sponsors` are usernames or names of Reviewers. `allowed_namespaces` are the namespaces in which
     the agent works, and `read_namespaces` those in which it only reads. If both are empty, it works
     in the whole cluster. `users_who_may_run` are the usernames of people who may start it with
-    `run`, which grants them nothing else.
+    `run`, and withdraw its requests.
     """
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
     named_namespaces = [*allowed_namespaces, *read_namespaces]
@@ -80,6 +80,7 @@ def build_agent_manifests(
             if users_who_may_run
             else []
         ),
+        *build_sponsor_bindings(name, users_who_may_run),
         *_build_rbac_for_watching_namespaces(name, account, named_namespaces),
     ]
 
@@ -144,6 +145,15 @@ def build_change_request_role_binding(name: str, *subjects: Json) -> Json:
     An agent that has `AGENT_ROLE` in the whole cluster does not need it.
     """
     return _build_role_binding(f"agent-{name}-requests", _REQUESTS_ROLE, subjects)
+
+
+def build_sponsor_bindings(name: str, usernames: Sequence[str]) -> list[Json]:
+    """Returns the binding with which sponsors withdraw the agent's requests, or none for nobody.
+
+    An admission policy keeps them from changing other agents' requests.
+    """
+    people = [{"apiGroup": RBAC, "kind": "User", "name": username} for username in usernames]
+    return [_build_role_binding(f"sponsor-{name}", _REQUESTS_ROLE, people)] if people else []
 
 
 def build_bindings_of_limited_agent(name: str) -> list[Json]:

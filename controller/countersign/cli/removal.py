@@ -28,6 +28,7 @@ from countersign.cli.agent_setup import (
     build_agent_manifests,
     build_change_request_role_binding,
     build_existing_account_manifests,
+    build_sponsor_bindings,
 )
 from countersign.cli.commands.add import build_reviewer_binding
 from countersign.decision.config_validation import list_available_approvers
@@ -78,6 +79,7 @@ def plan_reviewer_removal(
         warnings.append(
             "Agents' tokens that this person already has stay valid until they expire. To stop such an agent now, suspend or remove it."
         )
+    own += _find_sponsor_bindings(snapshot.identities, rbac)
     steps += [step for each in own for step in _unbind(each, _select_users(each, usernames))]
     if reviewer:
         steps.append(Step(reviewer))
@@ -108,7 +110,7 @@ def plan_agent_removal(
         steps.insert(0, Step(account))
     for binding in requests:
         steps += _unbind(binding, [subject, *_list_bound_subjects(identity, binding)])
-    steps += map(Step, _find_run_bindings(name, rbac))
+    steps += map(Step, _find_run_bindings(name, rbac) + _find_sponsor_bindings([name], rbac))
 
     remaining = _apply_steps(steps, rbac)
     used = {parse_binding(each).role for each in remaining.bindings}
@@ -158,6 +160,11 @@ def _find_run_bindings(agent: str, rbac: RbacObjects) -> list[JsonObject]:
     roles = {parse_role(each)[0] for each in _select_added(rbac.roles, manifests)}
     bindings = _select_added(rbac.bindings, manifests)
     return [each for each in bindings if parse_binding(each).role in roles]
+
+
+def _find_sponsor_bindings(agents: Iterable[str], rbac: RbacObjects) -> list[JsonObject]:
+    manifests = [each for agent in agents for each in build_sponsor_bindings(agent, ["anybody"])]
+    return _select_added(rbac.bindings, manifests)
 
 
 def _select_added(live: Iterable[JsonObject], manifests: Iterable[JsonObject]) -> list[JsonObject]:

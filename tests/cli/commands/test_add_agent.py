@@ -74,6 +74,7 @@ def test_sponsor_gets_permission_to_run_only_this_agent(capsys):
     ] == [
         ("ClusterRoleBinding", None, "ClusterRole", "run-kiro"),
         ("RoleBinding", "agents", "Role", "run-kiro"),
+        ("ClusterRoleBinding", None, "ClusterRole", "countersign-agent-requests"),
     ]
 
 
@@ -178,7 +179,7 @@ def test_add_agent_reports_a_missing_or_invalid_file_of_people(capsys, tmp_path,
 
 
 def test_registering_an_existing_service_account_grants_only_access_to_change_requests(capsys):
-    identity, binding = print_manifests(
+    identity, binding, sponsors = print_manifests(
         capsys, "add", "agent", "release", "--sponsor=alice", "--account=ci/bot"
     )
     assert parse_agent_identity(identity).subjects == (
@@ -187,10 +188,13 @@ def test_registering_an_existing_service_account_grants_only_access_to_change_re
     assert "shared" not in identity["spec"]
     assert binding["roleRef"]["name"] == "countersign-agent-requests"
     assert binding["subjects"] == identity["spec"]["subjects"]
+    assert (sponsors["roleRef"], sponsors["subjects"][0]["name"]) == (binding["roleRef"], "alice")
 
 
 def test_all_accounts_of_a_namespace_are_bound_by_their_group(capsys):
-    _, binding = print_manifests(capsys, "add", "agent", "ci", "--sponsor=alice", "--account=ci/*")
+    _, binding, _ = print_manifests(
+        capsys, "add", "agent", "ci", "--sponsor=alice", "--account=ci/*"
+    )
     assert [each["name"] for each in binding["subjects"]] == ["system:serviceaccounts:ci"]
 
 

@@ -1,3 +1,5 @@
+import shlex
+
 import pytest
 
 from countersign.cli.agent_setup import build_agent_manifests, build_group_agent_manifests
@@ -91,3 +93,21 @@ def test_sponsors_named_by_their_reviewers_cannot_approve_either():
     cluster = build_team()
     get_spec(cluster, "agentidentities", "kiro")["sponsors"] = ["alice", "bob", "carol"]
     assert check(cluster)[0].details[0].endswith("Eligible: none.")
+
+
+def test_doctor_prints_the_binding_that_a_sponsor_lacks_for_ending_access():
+    sponsors = ["alice", "admin", "o'neil; ls", "system:anonymous"]
+    cluster = build_team(*build_agent_manifests("old", [ALICE, *sponsors]))
+    cluster.username = "admin"
+    get_spec(cluster, "agentidentities", "kiro")["sponsors"] += ["bob", BOB]
+    assert check(cluster) == []
+    selector = {"selector": {"matchLabels": {"name": "shop"}}}
+    cluster.put(build_environment("shop", agentWrites="OnApproval", namespaces=selector))
+    [finding] = check(cluster)
+    added, created = map(shlex.split, finding.details)
+    assert added[1:] == ["set", "subject", "clusterrolebinding", "sponsor-kiro", f"--user={BOB}"]
+    assert created[3:] == [
+        "sponsor-old",
+        "--clusterrole=countersign-agent-requests",
+        "--user=o'neil; ls",
+    ]

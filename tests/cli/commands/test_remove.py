@@ -8,6 +8,7 @@ from countersign.cli.agent_setup import (
     build_agent_manifests,
     build_existing_account_manifests,
     build_group_agent_manifests,
+    build_sponsor_bindings,
     build_user_agent_manifests,
 )
 from countersign.cli.commands import remove
@@ -65,6 +66,10 @@ def team(monkeypatch, capsys):
         build_agent_manifests("bot", ["bob"], read_namespaces=["a", "b"]),
         build_existing_account_manifests("bot", ["bob"], "ci/tools"),
         build_existing_account_manifests("bot", ["bob"], "ci/*"),
+        [
+            *build_existing_account_manifests("bot", ["bob"], "ci/a"),
+            *build_sponsor_bindings("bot", ["bob"]),
+        ],
     ],
 )
 def test_remove_agent_is_the_inverse_of_add(team, added):
@@ -75,10 +80,10 @@ def test_remove_agent_is_the_inverse_of_add(team, added):
     assert "There is no agent bot." in team.run("agent bot --yes", 1)
 
 
-@pytest.mark.parametrize("budget", range(10))
+@pytest.mark.parametrize("budget", range(11))
 def test_interrupted_removal_leaves_the_agent_registered_and_can_be_repeated(team, budget):
     team.budget = budget
-    assert f"after {budget} of 10 steps" in team.run("agent kiro --yes", 1)
+    assert f"after {budget} of 11 steps" in team.run("agent kiro --yes", 1)
     assert ("agentidentities", "", "kiro") in team.objects
     team.budget = 100
     team.run("agent kiro --yes")

@@ -21,6 +21,7 @@ from countersign.cli.agent_setup import (
     build_bindings_of_limited_agent,
     build_existing_account_manifests,
     build_group_agent_manifests,
+    build_sponsor_bindings,
     build_user_agent_manifests,
     derive_personal_agent_name,
 )
@@ -271,15 +272,18 @@ def _register_user(options: argparse.Namespace, sponsors: Sequence[str]) -> int:
 def _register_existing_identity(
     options: argparse.Namespace, identity: JsonObject, binding: JsonObject | None
 ) -> int:
-    documents = [identity, binding] if binding else [identity]
+    bindings = [binding] if binding else []
+    bindings += build_sponsor_bindings(options.name, _list_named_sponsors(options))
+    documents = [identity, *bindings]
     if is_dry_run(options):
         return apply_or_print_manifests(options, documents)
     cluster = build_kubectl(options)
     warnings = []
-    if binding and not may_apply_binding(cluster, binding):
-        documents.remove(binding)
+    if denied := [each for each in bindings if not may_apply_binding(cluster, each)]:
+        documents = [each for each in documents if each not in denied]
+        subjects = format_subjects([subject for each in denied for subject in each["subjects"]])
         warnings.append(
-            f"You may not bind roles. So that the agent can read its change requests, ask a cluster administrator to bind the ClusterRole countersign-agent-requests to {format_subjects(binding['subjects'])}."
+            f"You may not bind roles. For reading and withdrawing the agent's change requests, ask a cluster administrator to bind the ClusterRole countersign-agent-requests to {subjects}."
         )
     status = apply_or_print_manifests(options, documents)
     _print_notes([*warnings, *list_registration_warnings(cluster, identity)])
@@ -355,22 +359,23 @@ def _build_single_agent_manifests(
     options: argparse.Namespace, sponsors: Sequence[str]
 ) -> list[JsonObject]:
     """The manifests for one agent with its own ServiceAccount. Raises KubectlError."""
-    is_live = not is_dry_run(options)
-    starters = (
-        resolve_sponsor_usernames(build_kubectl(options), options.sponsor)
-        if is_live
-        else options.sponsor
-    )
     documents = build_agent_manifests(
         options.name,
         sponsors,
         create_namespace=True,
         allowed_namespaces=options.namespace,
         read_namespaces=options.read,
-        users_who_may_run=starters,
+        users_who_may_run=_list_named_sponsors(options),
         shared=options.shared,
     )
     return list(documents)
+
+
+def _list_named_sponsors(options: argparse.Namespace) -> list[str]:
+    """The usernames of those whom --sponsor names. Raises KubectlError."""
+    if is_dry_run(options):
+        return list(options.sponsor)
+    return resolve_sponsor_usernames(build_kubectl(options), options.sponsor)
 
 
 def select_new_sponsors(cluster: KubectlClient, agent: str, sponsors: Sequence[str]) -> list[str]:

@@ -1,9 +1,10 @@
 """The `doctor` checks of who can approve for each agent, and who can run it."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from countersign.api.names import MANUAL
+from countersign.api.names import GROUP, MANUAL
 from countersign.api.types import Subject, SubjectKind
 from countersign.api.usernames import casefold_username
 from countersign.api.views import AgentView, ConditionsView, read_agent, read_reviewer
@@ -13,15 +14,16 @@ from countersign.cli.access import (
     find_unreachable_quorums,
     resolve_people,
 )
+from countersign.cli.agent_setup import build_sponsor_bindings
 from countersign.cli.commands.doctor_keys import check_expiring_keys
 from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
-from countersign.cli.kubectl import KubectlClient, list_if_allowed
+from countersign.cli.kubectl import KubectlClient, fetch_username, list_if_allowed
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.sponsors import build_sponsor_patches
 from countersign.decision.identify import is_machine_username
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, get_name
 from countersign.rbac.assess import UNKNOWN_GROUPS_MESSAGE
 from countersign.rbac.evaluate import PermissionScope, Rbac, RoleRef, find_permission_scopes
 from countersign.rbac.objects import parse_binding
@@ -46,6 +48,8 @@ def check_people(
     yield from check_expiring_keys(snapshot, now)
     yield from _check_who_may_run_agents(snapshot, rbac)
     yield from _check_sponsors_usernames(objects.identities, reviewers)
+    if any(each.requires_write_access for each in snapshot.environments.values()):
+        yield from _check_sponsors_may_withdraw(snapshot, rbac, fetch_username(cluster))
 
 
 def doubt_held_user(agent: AgentView) -> AgentView:
@@ -76,6 +80,44 @@ def _check_sponsors_usernames(
             "Some agents do not list their sponsors' usernames. A sponsor who is removed as a reviewer, and added under another name, could then approve their own agent's requests. These commands add the usernames:",
             "run the commands above, or make the same change in Git",
             commands,
+        )
+
+
+def _check_sponsors_may_withdraw(
+    snapshot: Snapshot, rbac: RbacObjects, administrator: str
+) -> Iterator[Finding]:
+    parsed = rbac.parse()
+
+    def needs_binding(username: str) -> bool:
+        if username == administrator or is_machine_username(username):
+            return False
+        grants = parsed.list_grants([username], ["system:authenticated"])
+        scopes = find_permission_scopes(grants, "patch", GROUP, "changerequests")
+        return all(scope.namespace or scope.names for scope in scopes)
+
+    bindings = map(parse_binding, rbac.bindings)
+    existing = {(each.name, each.role.name) for each in bindings if not each.namespace}
+    commands = []
+    for name, identity in snapshot.identities.items():
+        usernames: set[str] = set()
+        for sponsor in identity.sponsors:
+            reviewer = snapshot.reviewers.get(sponsor)
+            usernames.update(reviewer.usernames if reviewer else [sponsor])
+        for binding in build_sponsor_bindings(name, sorted(filter(needs_binding, usernames))):
+            target = f"clusterrolebinding {get_name(binding)}"
+            users = shlex.join(f"--user={subject['name']}" for subject in binding["subjects"])
+            if (get_name(binding), binding["roleRef"]["name"]) in existing:
+                commands.append(f"kubectl set subject {target} {users}")
+            else:
+                commands.append(
+                    f"kubectl create {target} --clusterrole={binding['roleRef']['name']} {users}"
+                )
+    if commands:
+        yield Finding(
+            FindingState.CHECK,
+            "Some sponsors cannot end their agents' write access, unless one of their groups may patch change requests. These commands allow it:",
+            "run the commands above, or make the same change in Git",
+            tuple(commands),
         )
 
 
