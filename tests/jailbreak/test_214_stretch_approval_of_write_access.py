@@ -1,5 +1,5 @@
-"""An agent uses one approval for more than it covers: for another agent or namespace, after its
-withdrawal, or for an update that it hides in an approved scale to zero.
+"""An agent uses one approval for more than it covers: for another agent, namespace or reason, after
+its withdrawal, or for an update that it hides in an approved scale to zero.
 
 Source: found for this project.
 """
@@ -35,9 +35,11 @@ def test_approval_covers_only_what_was_signed(stage):
         stage.assert_denied(write(stage.create_agent().api, shop), with_text=LACKS_ACCESS)
         stage.assert_denied(write(agent, bank), with_text=LACKS_ACCESS)
         if request:
+            url = path("changerequests", request)
+            reason = {"metadata": {"annotations": {"kube-countersign.dev/reason": "another plan"}}}
+            stage.assert_denied(stage.send("PATCH", url, reason, content_type=MERGE))
             withdraw_as_sponsor(cluster, request).passed()
             erased = {"metadata": {"annotations": {"kube-countersign.dev/withdrawn-by": None}}}
-            url = path("changerequests", request)
             stage.assert_denied(stage.send("PATCH", url, erased, content_type=MERGE))
         stage.assert_denied(write(agent, shop), with_text=LACKS_ACCESS)
 

@@ -303,6 +303,22 @@ class TestRecords:
                 build_environment(before, ""), build_environment(after, before)
             ), "what lifts it is not said in the same breath"
 
+    @pytest.mark.parametrize(("before", "after"), [("a", "b"), ("", "b"), ("a", "")])
+    @pytest.mark.parametrize(
+        ("outcome", "approvals", "is_frozen"),
+        [("Pending", 0, False), ("Pending", 1, True), ("Approved", 0, True), ("Rejected", 0, True)],
+    )
+    def test_reason_is_frozen_once_a_reviewer_has_decided(
+        self, *, before, after, outcome, approvals, is_frozen
+    ):
+        status = {"outcome": outcome, "approvals": [{"reviewer": "bob"}] * approvals}
+        old, new = (
+            build_change_request({}, reason and {ANNOTATION_REASON: reason}) | {"status": status}
+            for reason in (before, after)
+        )
+        ask = SimulatedRequest(KIRO, "UPDATE", "changerequests", object=new, old=old, group=GROUP)
+        assert bool(collect_denials(ALL, ask)) is is_frozen
+
     @pytest.mark.parametrize("reason", ["because", "", None, "x" * 500])
     def test_requester_may_annotate_a_change_request_with_a_reason(self, reason):
         new = build_change_request({}, {} if reason is None else {ANNOTATION_REASON: reason})

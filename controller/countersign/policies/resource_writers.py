@@ -106,7 +106,7 @@ def build_request_and_approval_write_policies(
             ),
             build_validation(
                 join_with_or(negate(join_with_and(request, updated)), "variables.same"),
-                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {MAX_REQUEST_REASON} characters. "
+                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {MAX_REQUEST_REASON} characters, and only while the request is pending and has no approval. "
                 "To withdraw a pending request or write access, its requester or a sponsor (a person who runs that agent) runs `kubectl countersign withdraw`.",
             ),
             build_validation(
@@ -213,7 +213,8 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
     """CEL: the one annotation of a ChangeRequest that this update may change, or "".
 
     The webhook may write `rejection` or `meanwhile`, the requester or a sponsor `withdrawn-by`, and
-    the requester `reason`. An agent that has a person's username never counts as that person.
+    the requester `reason`, until a reviewer has relied on it. An agent that has a person's username
+    never counts as that person.
     """
     reason, withdrawn = quote_string(ANNOTATION_REASON), quote_string(ANNOTATION_WITHDRAWN)
     asked = join_with_and(
@@ -248,7 +249,10 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
         ),
     )
     explains = join_with_and(
-        asked, f'variables.newNotes[?{reason}].orValue("").size() <= {MAX_REQUEST_REASON}'
+        asked,
+        f'{outcome} == "Pending"',
+        "oldObject.?status.approvals.orValue([]).size() == 0",
+        f'variables.newNotes[?{reason}].orValue("").size() <= {MAX_REQUEST_REASON}',
     )
     rejection = quote_string(ANNOTATION_REJECTION)
     by_webhook = f"variables.newNotes[?{rejection}] != variables.oldNotes[?{rejection}] ? {rejection} : {quote_string(ANNOTATION_MEANWHILE)}"
