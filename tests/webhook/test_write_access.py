@@ -52,6 +52,15 @@ def test_each_endpoint_denies_each_write_alike_under_one_request(story):
     assert list_requested(story) == ["namespaces/write"]
 
 
+@pytest.mark.parametrize(("group", "resource"), [("", "pods"), ("batch", "jobs")])
+def test_repeated_denial_of_deleting_a_pod_or_job_reads_nothing(story, group, resource):
+    request = replace(build_deletion(story, "pods"), group=group, resource=resource)
+    check_access(story, request)
+    story.main.live.asked.clear()
+    assert ask_both(story, request) == (Reason.PENDING, Reason.PENDING)
+    assert story.main.live.asked == []
+
+
 def test_signed_digest_never_changes(story):
     check_access(story)
     [request] = story.world.list_change_requests()

@@ -140,6 +140,12 @@ EPHEMERAL_OWNER_KINDS: Final = frozenset(
 )
 """What these kinds own is ephemeral, so Countersign does not follow ownerReferences to them."""
 
+
+def is_ephemeral_owner_kind(kind: GroupResource) -> bool:
+    singular = GroupResource(kind.group, kind.resource.removesuffix("s"))
+    return str(singular) in EPHEMERAL_OWNER_KINDS
+
+
 NAMESPACE_OWNER_KINDS: Final = (
     "capsule.clastix.io/Tenant",
     "core.gardener.cloud/Project",

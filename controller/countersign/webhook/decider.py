@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from countersign.api.data_owners import is_ephemeral_owner_kind
 from countersign.api.protected_kinds import NAMESPACES, must_count_losses
 from countersign.api.types import ChangeRequest, Losses, Target
 from countersign.cache.views import LiveReadQuery
@@ -85,7 +86,7 @@ class ChangeDecider:
         evaluation = await self._evaluate(admission, deletion, snapshot, {})
         if evaluation.is_enforced:
             return evaluation
-        if evaluation.facts.is_scale_to_zero:
+        if evaluation.facts.is_scale_to_zero or is_ephemeral_owner_kind(deletion.target.kind):
             return None
         losses = await count_losses(admission, evaluation.facts)
         evaluation = await self._evaluate(admission, deletion, snapshot, {deletion.target: losses})
