@@ -77,7 +77,20 @@ def test_doctor_fails_and_names_the_agent(objects, says):
     assert says in detail
 
 
+ANONYMOUS = {"kind": "Group", "name": "system:unauthenticated"}
+
+
+@pytest.mark.parametrize("subject", [ANONYMOUS, {"kind": "User", "name": "system:anonymous"}])
+@pytest.mark.parametrize("namespace", ["shop", "tools", ""])
+def test_doctor_fails_and_names_a_grant_to_anonymous_users(subject, namespace):
+    [finding] = check(*grant(subject, "create", "pods", namespace))
+    assert finding.state is FindingState.FAILED
+    [detail] = finding.details
+    assert f"RoleBinding/{subject['name']}-pods" in detail
+
+
 HARMLESS = {
+    "an anonymous reader": grant(ANONYMOUS, "get", "configmaps", "shop"),
     "a role only there": grant(KIRO, "create", "*", "shop", "*")
     + grant(SYNC | {"namespace": "shop"}, "patch", "configmaps")
     + [build_agent(ENTERS_PODS)],

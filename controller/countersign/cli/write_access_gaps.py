@@ -67,7 +67,12 @@ def check_write_access(
         return
     writers = _find_outside_writers(snapshot, rbac, covered)
     parsed = rbac.parse()
-    gaps = []
+    # Without its token an agent is not recognised, so no agent rule stops it in any namespace.
+    anonymous = parsed.list_grants(["system:anonymous"], ["system:unauthenticated"])
+    bindings = {str(each.binding) for each in anonymous if _allows_namespaced_writes([each.rule])}
+    gaps = [
+        f"Any agent: Anonymous users may write. Granted by {each}." for each in sorted(bindings)
+    ]
     for agent in map(read_agent, identities):
         grants = list_agent_grants(snapshot.identities[agent.name], parsed)
         if gap := next(_describe_gaps(agent, grants, writers), ""):
