@@ -210,6 +210,7 @@ def test_server_path_prefix_is_added_only_if_the_kubectl_version_drops_it(
         ("list", "changerequests", "kube-countersign.dev", True),
         ("create", "approvals", "kube-countersign.dev", True),
         ("create", "reviewers", "kube-countersign.dev", False),
+        ("list", "decisionlogsegments", "kube-countersign.dev", False),
         ("list", "deployments", "apps", False),
         ("create", "pods/portforward", "", False),
     ],

@@ -47,6 +47,8 @@ def _suggest_fix_for_rbac_denial(error_message: str) -> str:
         rf'cannot (\w+) resource "(\w+)" in API group "{re.escape(GROUP)}"', error_message
     )
     if ours and ours[1] in ("get", "list", "watch"):
+        if ours[2] == "decisionlogsegments":
+            return "Ask a cluster administrator for the ClusterRole countersign-viewer."
         return "Ask a cluster administrator for the ClusterRole countersign-reviewer if you approve change requests, or countersign-viewer if you only read them."
     if ours and ours.groups() == ("create", "approvals"):
         return "Ask a cluster administrator for the ClusterRole countersign-reviewer."

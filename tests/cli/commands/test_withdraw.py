@@ -116,3 +116,15 @@ def test_withdraw_only_warns_if_the_sponsor_cannot_lift_the_agents_deletion_bloc
     cluster.denial = KubectlError("denied by a policy")
     assert main(["withdraw", "shop"]) == 0
     assert "could not be lifted earlier: denied by a policy" in capsys.readouterr().out
+
+
+def test_sponsor_who_may_not_even_read_is_told_the_role_that_withdraws(cluster, capsys):
+    def run_json(*words):
+        if SHOP not in words:
+            return FakeKubectl().run_json(*words)
+        answer = 'Error from server (Forbidden): x is forbidden: User "a" cannot get resource "x" in API group ""'
+        raise KubectlError(answer, answer)
+
+    cluster.run_json = run_json
+    assert main(["withdraw", SHOP]) == 1
+    assert "countersign-agent-requests" in capsys.readouterr().err

@@ -58,6 +58,8 @@ def _find_request(cluster: KubectlClient, name: str) -> RequestView:
             cluster.run_json("get", CHANGE_REQUESTS, name.rpartition("/")[2])
         )
     except KubectlError as error:
+        if error.is_rbac_denial:
+            raise CountersignError(_NO_PERMISSION) from error
         if not error.is_not_found:
             raise
     [found] = find_change_requests(cluster, [name])
