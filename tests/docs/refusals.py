@@ -106,6 +106,13 @@ ANSWERS = {
     denial.deny_rejected_request: (
         denial.deny_rejected_request(CASE, REQUEST, "bob rejected it", NOW),
         denial.deny_rejected_request(BY_PERSON, REQUEST, "bob rejected it", NOW),
+        denial.deny_rejected_request(
+            replace(CASE, target=WRITE_ACCESS),
+            REQUEST,
+            "bob ended the access",
+            NOW,
+            was_access_open=True,
+        ),
     ),
     denial.deny_workaround_after_denial: (
         *(

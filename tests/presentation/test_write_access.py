@@ -3,6 +3,8 @@
 import io
 import json
 from datetime import timedelta
+from html import unescape
+from unicodedata import normalize
 
 import pytest
 
@@ -24,11 +26,12 @@ from countersign.presentation.batches import can_be_approved_in_batch
 from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.request_view import parse_change_request_view
 from tests.features.undo.cli._history import HistoryCluster, build
+from tests.features.web_ui._documents import HOST, build_reviewer_document
 from tests.operator._rounds import reconcile_requests
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import HOUR, KIRO, MINUTE
 from tests.support.operator import OperatorHarness
-from tests.support.replicas import WebhookScenario
+from tests.support.replicas import WebhookScenario, get_change_request_name
 from tests.support.write_access import PRODUCTION, check_access, grant_access, require_access
 
 
@@ -50,6 +53,22 @@ class Access:
 
     def read_log(self):
         return list(map(json.loads, self.story.main.log.lines))
+
+    def present(self, document):
+        """Returns the texts of `show`, the notification and the web UI."""
+        screen = io.StringIO()
+        print_request(parse_change_request_view(document), Terminal(screen), self.world.now)
+        request = parse_change_request(document)
+        sent = build_request_notification(request, document["status"], "", self.world.now)
+        renderer = PageRenderer(WebUiCache("ui"), self.operator.clock, "ui", HOUR)
+        page = renderer.render_change_request_page("", [document]).body.decode()
+        return screen.getvalue(), normalize("NFKC", f"{sent.title} {sent.text}"), unescape(page)
+
+    def reject(self):
+        """The operator sees it only after the hour."""
+        self.story.wait(10 * MINUTE)
+        assert self.story.sign(self.name, "carol", verdict="Reject", comment="Done").allowed
+        return self.read(2 * HOUR)
 
     def expire(self):
         return self.read(HOUR)
@@ -77,8 +96,8 @@ def access():
 @pytest.mark.parametrize(
     ("end", "words"),
     [
-        (Access.expire, "Its access ended at "),
-        (Access.withdraw, "It was withdrawn by "),
+        (Access.expire, "Its time ran out at "),
+        (Access.withdraw, f"{KIRO} ended it at "),
         (Access.delete_namespace, "the namespace shop was deleted"),
         (Access.recreate_namespace, "the namespace shop was deleted"),
     ],
@@ -95,6 +114,94 @@ def test_access_outlasts_a_write_and_ends_without_a_warning(access, end, words):
     assert not report.convert_request_to_reported_change(ended).approved
 
 
+GRANTED = f"bob approved write access to namespace shop for {KIRO} at 2026-11-22 12:00:00 UTC."
+
+
+@pytest.mark.parametrize(
+    ("end", "words"),
+    [
+        (lambda access: access.read(30 * HOUR), "Its time ran out at 2026-11-22 13:00:00 UTC."),
+        (Access.withdraw, f"{KIRO} ended it at 2026-11-22 12:10:00 UTC."),
+        (Access.reject, 'carol ended it at 2026-11-22 12:10:00 UTC: "Done"'),
+        (Access.delete_namespace, "It ended at 2026-11-22 12:01:00 UTC. Approval is no longer"),
+    ],
+)
+def test_ended_access_reads_the_same_everywhere(access, end, words):
+    for text in access.present(end(access)):
+        assert "Access ended" in text
+        assert f"{GRANTED} {words}" in text
+
+
+def test_access_that_ended_with_its_reviewers_key_stays_on_record(access):
+    access.story.update_spec("reviewers", "bob", keys=[])
+    story = f"{GRANTED} It ended at 2026-11-22 12:01:00 UTC, because its approvals"
+    for after, outcome in ((MINUTE, "Pending"), (HOUR, "Pending"), (30 * HOUR, "Expired")):
+        document = access.read(after)
+        assert document["status"]["outcome"] == outcome
+        assert document["status"]["message"].count("It ended") == 1
+        assert all(story in text for text in access.present(document))
+
+
+@pytest.mark.parametrize("end", [Access.withdraw, Access.reject])
+def test_access_that_was_never_granted_is_not_called_ended(access, end):
+    access.expire()
+    access.name = get_change_request_name(check_access(access.story))
+    for text in access.present(end(access)):
+        assert "Access ended" not in text
+        assert "ended it" not in text
+    assert "ended the access" not in check_access(access.story).message
+
+
+@pytest.mark.parametrize(
+    ("use_within", "waited", "words"),
+    [
+        ("15m", MINUTE, "for only 15m"),
+        ("8h", 23.5 * HOUR, "only until this request expires at 2026-11-23 12:10:00 UTC"),
+        ("15m", 23.5 * HOUR, "for only 15m"),
+        ("8h", 22 * HOUR, ""),
+    ],
+)
+def test_agent_and_reviewer_learn_of_shorter_access(access, use_within, waited, words):
+    access.withdraw()
+    access.story.update_spec(
+        "protectedenvironments", "production", approvals={"useWithin": use_within}
+    )
+    access.name = get_change_request_name(check_access(access.story))
+    for text in access.present(access.read(waited)):
+        assert (f"Approval would grant access {words}" in text) is bool(words)
+    assert f"there {words or 'for up to an hour'}, so" in check_access(access.story).message
+
+
+def test_agent_reads_that_a_reviewer_has_ended_its_access(access):
+    access.story.sign(access.name, "carol", verdict="Reject", comment="Thanks")
+    denial = check_access(access.story).message
+    assert "carol ended the access. You may request it again after 2026-11-22 13:00" in denial
+    assert "rejected" not in denial
+    screen = io.StringIO()
+    status = wait_for_approval_and_run(
+        FakeKubectl(access.read()),
+        [access.name],
+        ["true"],
+        Terminal(screen),
+        access.operator.clock,
+        show_progress=False,
+    )
+    assert status == 77
+    assert "has ended, so nothing was run. Tell the person" in screen.getvalue()
+
+
+def test_button_ends_open_access_and_names_the_cool_off(access):
+    cache = WebUiCache(HOST)
+    cache.handle_reviewer_event("MODIFIED", build_reviewer_document())
+    renderer = PageRenderer(cache, access.operator.clock, HOST, 2 * HOUR)
+    document = access.read()
+    for outcome, button in (("Pending", "Reject"), ("Approved", "End access")):
+        document["status"] |= {"outcome": outcome, "eligibleReviewers": ["bob.smith"]}
+        page = renderer.render_change_request_page("bob.smith", [document]).body.decode()
+        assert f">{button}</button>" in page
+        assert ("cannot ask for it again for 2h" in page) is (outcome == "Approved")
+
+
 def test_denial_names_the_time_of_the_withdrawal_and_not_of_the_approval(access):
     access.withdraw()
     assert f"{KIRO} at {format_time(access.world.now)}" in check_access(access.story).message
@@ -103,16 +210,10 @@ def test_denial_names_the_time_of_the_withdrawal_and_not_of_the_approval(access)
 def test_reviewer_reads_all_signed_lines_and_never_in_a_batch(access):
     document = access.read()
     view = parse_change_request_view(document)
-    screen = io.StringIO()
-    print_request(view, Terminal(screen), access.world.now)
-    notification = build_request_notification(
-        parse_change_request(document), {}, "", access.world.now
-    )
-    renderer = PageRenderer(WebUiCache("ui"), access.operator.clock, "ui")
-    page = renderer.render_change_request_page("", [document]).body.decode()
-    for text in (screen.getvalue(), notification.text, page.partition("The statement that")[0]):
-        assert [line in text for line in view.change_lines] == [True] * 3
-    assert "Write access is open" in page
+    for text in access.present(document | {"status": {}}):
+        review = text.partition("The statement that")[0]
+        assert [line in review for line in view.change_lines] == [True] * 3
+    assert "Write access is open" in access.present(document)[2]
     assert not can_be_approved_in_batch(view)
 
 
@@ -129,7 +230,7 @@ def test_list_and_inbox_show_access_and_a_suspension_until_it_ends(access, monke
         monkeypatch.setattr(listing, "build_kubectl", lambda _: FakeKubectl(document))
         assert listing.list_command([]) == 0
         cache.handle_request_event("MODIFIED", document)
-        page = PageRenderer(cache, access.operator.clock, "ui").render_inbox("bob")
+        page = PageRenderer(cache, access.operator.clock, "ui", HOUR).render_inbox("bob")
         return capsys.readouterr().out, page.body.decode()
 
     document = access.read()

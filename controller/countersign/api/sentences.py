@@ -3,7 +3,7 @@
 - Released plugins parse these sentences, so the cluster still writes them, and their wording must
   not change. tests/e2e/test_released_plugins.py runs those plugins.
 - Today's code reads fields (api/status.py). It parses a status only if its operator wrote the
-  sentence without the fields, such as `kept` without `retention`.
+  sentence without the fields, such as `kept` without `retention`, and for the notes on write access.
 - kubectl prints only the text of a denial, without its `details.causes`. So the plugin recognises
   denials by the phrases below.
 """
@@ -250,3 +250,19 @@ def render_suspension_enforced_message(description: str) -> str:
 
 def mentions_suspension(message: str, description: str) -> bool:
     return description in message
+
+
+# --- The notes on write access, which begin `status.message` ---
+
+PENDING: Final = "Waiting for approval"
+LOST_QUORUM: Final = "because its approvals were no longer enough."
+
+
+def parse_access_notes(pending_message: str) -> str:
+    """Says that the access would be shorter than an hour, or was open before. Usually it is ""."""
+    return pending_message.partition(PENDING)[0].strip()
+
+
+def parse_lost_quorum(message: str) -> str:
+    sentences, end, _ = message.partition(LOST_QUORUM)
+    return sentences + end if end else ""

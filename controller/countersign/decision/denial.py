@@ -219,7 +219,8 @@ class _PendingDenial:
         if request.target.resource == POD_SECURITY_RESOURCE:
             needs += " If you keep the namespace's Pod Security labels, the rest of your change needs no approval."
         if request.target.is_write_access:
-            needs += " That covers your changes there for up to an hour, so let the reason name them all. Reads and dry runs work now."
+            how_long = (self.state and self.state.shorter_access) or "for up to an hour"
+            needs += f" That covers your changes there {how_long}, so let the reason name them all. Reads and dry runs work now."
         if request.is_triggered_deletion:
             needs += f" A label or annotation in this update counts as a deletion: {''.join(request.change.lines[:1])} Without it, the rest needs no approval."
         if self.previous_outcome:
@@ -242,7 +243,12 @@ class _PendingDenial:
 
 
 def deny_rejected_request(
-    context: DenialContext, request: ChangeRequest, why: str, until: datetime | None
+    context: DenialContext,
+    request: ChangeRequest,
+    why: str,
+    until: datetime | None,
+    *,
+    was_access_open: bool = False,
 ) -> AdmissionAnswer:
     """`why` says who rejected the change request, and `until` is the end of the cool-off."""
     name = request.meta.name
@@ -255,12 +261,17 @@ def deny_rejected_request(
     again = ""
     if until:
         again = f" You may request it again after {format_time(until)}{condition}."
+    because = ": the reviewer rejected the change itself"
+    result = "The change was rejected"
+    if was_access_open:
+        because = ""
+        result = "Your access was ended"
     return _build_denial(
         Reason.REJECTED,
         _build_causes("Rejected", name, needs_human=True),
         f"REJECTED BY A HUMAN: {name}. {stop} here, and tell the person you work for. {context.not_done_message}.",
-        f"{why}.{again} Do not try a workaround: the reviewer rejected the change itself.",
-        f"The change was rejected. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
+        f"{why}.{again} Do not try a workaround{because}.",
+        f"{result}. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
 
 

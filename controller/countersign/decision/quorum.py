@@ -38,6 +38,7 @@ from countersign.decision.votes import (
     Vote,
     compute_rejection_digest,
 )
+from countersign.kube.durations import render_duration
 from countersign.kube.times import format_time
 
 MAX_APPROVALS: Final = 1000
@@ -145,6 +146,10 @@ class RequestState:
     phase: RequestPhase
     tally: ApprovalTally
     why: str = ""
+    shorter_access: str = ""
+    """For pending write access that would last less than an hour, words such as "for only 15m"."""
+    was_access_open: bool = False
+    """For a rejection: whether it has ended write access."""
 
 
 def evaluate_change_request(
@@ -167,7 +172,9 @@ def evaluate_change_request(
         return RequestState(RequestPhase.ENDED, tally, why)
 
     if tally.rejection is not None:
-        return RequestState(RequestPhase.REJECTED, tally, f"{tally.rejection.reviewer} rejected it")
+        was_open = request.target.is_write_access and tally.quorum_at is not None
+        why = f"{tally.rejection.reviewer} {'ended the access' if was_open else 'rejected it'}"
+        return RequestState(RequestPhase.REJECTED, tally, why, was_access_open=was_open)
     if request.withdrawn_by:
         return end(f"it was withdrawn by {request.withdrawn_by}")
     if request.expiry_reason == REASON_TARGET_CHANGED:
@@ -185,7 +192,8 @@ def evaluate_change_request(
     if now >= request.expires_at:
         return end(f"it expired at {format_time(request.expires_at)}")
     if tally.usable_until is None:
-        return RequestState(RequestPhase.PENDING, tally)
+        shorter = _describe_shorter_access(request, snapshot, tally, now)
+        return RequestState(RequestPhase.PENDING, tally, shorter_access=shorter)
     if now >= tally.usable_until:
         return end(f"it was approved, but not used before {format_time(tally.usable_until)}")
     return RequestState(RequestPhase.USABLE, tally)
@@ -439,6 +447,19 @@ def _compute_use_within(
     if target.is_access:
         return min(shortest, timedelta(hours=1))
     return shortest
+
+
+def _describe_shorter_access(
+    request: ChangeRequest, snapshot: Snapshot, tally: ApprovalTally, now: datetime
+) -> str:
+    if not request.target.is_write_access:
+        return ""
+    use_within = _compute_use_within(request, snapshot, tally.environments)
+    if request.expires_at < now + use_within:
+        return f"only until this request expires at {format_time(request.expires_at)}"
+    if use_within < timedelta(hours=1):
+        return f"for only {render_duration(use_within)}"
+    return ""
 
 
 def _get_creation_order(approval: Approval) -> tuple[float, str]:

@@ -14,6 +14,7 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, UsageState
+from countersign.api.sentences import parse_access_notes
 from countersign.api.usernames import omit_short_names
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
@@ -60,6 +61,7 @@ def list_key_facts_for_reviewer(change_request: RequestView, now: datetime) -> l
     return drop_empty_facts(
         make_titled_fact(UNDO, *describe_how_to_undo(change_request, now)),
         describe_warnings(change_request, now),
+        describe_access_notes(change_request),
         describe_whether_target_is_in_use(change_request, now),
         _describe_target_creation(change_request, now),
         describe_deletion(change_request, now),
@@ -72,6 +74,14 @@ def list_key_facts_for_reviewer(change_request: RequestView, now: datetime) -> l
 
 def describe_warnings(change_request: RequestView, now: datetime) -> Fact:
     return Fact(WARNING, [each.line for each in list_warnings(change_request, now)])
+
+
+def describe_access_notes(change_request: RequestView) -> Fact:
+    """Unlike the warning "for up to an hour", these notes are not signed."""
+    is_wanted = change_request.is_write_access and change_request.is_pending
+    return make_titled_fact(
+        "Access", parse_access_notes(change_request.message) if is_wanted else ""
+    )
 
 
 def describe_environments(change_request: RequestView) -> Fact:

@@ -184,6 +184,8 @@ class RequestView(NamedTuple):
     @property
     def state(self) -> str:
         """The outcome as it is displayed."""
+        if self.is_ended_access:
+            return "Access ended"
         return WITHDRAWN if self.outcome == Outcome.EXPIRED and self.withdrawn_by else self.outcome
 
     @property
@@ -232,6 +234,10 @@ class RequestView(NamedTuple):
     def was_access_granted(self) -> bool:
         """Whether it is write access that has reached its quorum. It may have ended since."""
         return self.is_write_access and self.approved >= self.required
+
+    @property
+    def is_ended_access(self) -> bool:
+        return self.was_access_granted and self.outcome in (Outcome.EXPIRED, Outcome.REJECTED)
 
     @property
     def approvers(self) -> list[str]:

@@ -56,7 +56,11 @@ async def answer_denial(
             answer = denial.deny_during_lockdown(context, verdict.lockdown)
         case Rejected():
             answer = denial.deny_rejected_request(
-                context, verdict.change_request, verdict.state.why, verdict.until
+                context,
+                verdict.change_request,
+                verdict.state.why,
+                verdict.until,
+                was_access_open=verdict.state.was_access_open,
             )
         case AwaitingApproval() | NeedsChangeRequest():
             return await _ask_for_approval(admission, opener, facts, verdict)

@@ -50,6 +50,7 @@ class WebUiSite:
             host=HOST,
             local=self.local,
             ready=str,
+            cool_off=timedelta(hours=1),
         )
         self.web = HttpServer(app, None)
         self.loop = asyncio.new_event_loop()

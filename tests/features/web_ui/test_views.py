@@ -5,7 +5,7 @@ import pytest
 from countersign.features.web_ui.cache import WebUiCache
 from countersign.features.web_ui.views import PageRenderer
 from tests.features.web_ui._documents import HOST, build_request_document, build_reviewer_document
-from tests.support.objects import NOW
+from tests.support.objects import HOUR, NOW
 from tests.support.world import InMemoryCluster, ManualClock
 
 
@@ -26,7 +26,7 @@ def pages(document):
     cache = WebUiCache(HOST)
     cache.handle_reviewer_event("MODIFIED", build_reviewer_document())
     cache.handle_request_event("MODIFIED", document)
-    return PageRenderer(cache, ManualClock(InMemoryCluster(NOW)), HOST)
+    return PageRenderer(cache, ManualClock(InMemoryCluster(NOW)), HOST, HOUR)
 
 
 def test_inbox_asks_only_the_reviewers_whose_approval_would_help(pages):

@@ -115,7 +115,7 @@ def wait_for_approval_and_run(
     job = [*sorted(request.uid for request in requests), "--", *command]
     return (
         run_job_once_across_processes(job, run_when_decided, terminal.print_line, started)
-        if command and not any(map(_is_ended_access, requests))
+        if command and not any(request.is_ended_access for request in requests)
         else run_when_decided()
     )
 
@@ -142,10 +142,11 @@ def _run_if_approved(
         terminal.print_line(
             "The request ended because its target or the rules changed; nobody rejected it. If you still need the change, run your original command again."
         )
-    elif all(map(_is_ended_access, requests)):
-        terminal.print_line(
-            "The write access has ended, so nothing was run. If you still need it, send your request again without `wait`. That opens a new change request."
-        )
+    elif all(request.is_ended_access for request in requests):
+        advice = "If you still need it, send your request again without `wait`. That opens a new change request."
+        if status == EXIT_REJECTED:
+            advice = "Tell the person you work for, and do not try another way."
+        terminal.print_line(f"The write access has ended, so nothing was run. {advice}")
     elif status and command:
         terminal.print_line(
             "The command was not run, because the request was not approved. Tell the person you work for, and do not try another way."
@@ -230,10 +231,6 @@ def _is_pending(request: RequestView) -> bool:
 
 def _is_rejected_or_expired(request: RequestView) -> bool:
     return request.outcome in _EXIT_BY_OUTCOME
-
-
-def _is_ended_access(request: RequestView) -> bool:
-    return request.was_access_granted and request.outcome == Outcome.EXPIRED
 
 
 def _is_obsolete(request: RequestView) -> bool:

@@ -21,6 +21,7 @@ from countersign.operator.reports import Notification
 from countersign.presentation.details import describe_missing_approvals
 from countersign.presentation.facts import (
     WARNING,
+    describe_access_notes,
     describe_changes,
     describe_deletion,
     describe_environments,
@@ -66,7 +67,7 @@ def build_request_notification(
     if outcome != Outcome.PENDING:
         is_approved = outcome in (Outcome.APPROVED, Outcome.EXECUTED)
         return Notification(
-            f"{outcome}: {what}",
+            f"{view.state}: {what}",
             "\n".join([escape_markup(view.message), *link]),
             tone="success" if is_approved else "info",
         )
@@ -253,6 +254,7 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
         make_titled_fact("Approvals", SHARED_AGENT_NOTE if request.is_from_shared_agent else ""),
         describe_missing_approvals(request),
         *(Fact(WARNING, [each.line]) for each in list_warnings(request, now)),
+        describe_access_notes(request),
         describe_whether_target_is_in_use(request, now),
         make_titled_fact(changes.title, listed),
     ]

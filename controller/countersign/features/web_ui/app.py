@@ -6,6 +6,7 @@ It makes no admission decisions. See docs/administration/set-up-web-ui.md.
 import logging
 from base64 import b64encode
 from collections.abc import Callable
+from datetime import timedelta
 from http import HTTPStatus
 from typing import Annotated, Final
 
@@ -72,6 +73,7 @@ def create_web_ui_app(
     host: str,
     local: int,
     ready: Callable[[], str],
+    cool_off: timedelta,
 ) -> FastAPI:
     """Create the web UI's FastAPI application, to be served by `HttpServer`.
 
@@ -85,7 +87,7 @@ def create_web_ui_app(
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.add_middleware(SecurityMiddleware, host=host, local=local, clock=clock)
-    views = PageRenderer(cache, clock, host)
+    views = PageRenderer(cache, clock, host, cool_off)
 
     def identify_viewer(request: Request) -> str | None:
         """Returns the name of the signed-in Reviewer.

@@ -52,6 +52,7 @@ async def _serve_web_ui(settings: Settings) -> int:
         host=settings.page_host,
         local=settings.page_local[1],
         ready=explain_not_ready,
+        cool_off=settings.cool_off,
     )
     web = HttpServer(app, None, drain=settings.drain.total_seconds())
     family = socket.AF_INET6 if ":" in settings.listen_host else socket.AF_INET

@@ -2,7 +2,7 @@
 
 from base64 import b64encode
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice
 from typing import Annotated, Any, Final, NamedTuple
@@ -20,6 +20,7 @@ from countersign.features.web_ui.signing import (
 )
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
+from countersign.kube.durations import render_duration
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
 from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.comments import describe_comments
@@ -93,8 +94,9 @@ class PageRenderer:
     access.
     """
 
-    def __init__(self, cache: WebUiCache, clock: Clock, host: str) -> None:
+    def __init__(self, cache: WebUiCache, clock: Clock, host: str, cool_off: timedelta) -> None:
         self._cache, self._clock = cache, clock
+        self._cool_off = cool_off
         self._pending: Sequence[RequestView] = ()
         self._by_severity: Sequence[RequestView] = ()
         self._inboxes: dict[str, _Inbox] = {}
@@ -199,6 +201,8 @@ class PageRenderer:
             is_eligible=is_eligible,
             remaining=join_truncated(first.remaining_reviewers),
             is_pending=is_pending,
+            is_open_access=all(request.is_open_access for request in requests),
+            cool_off=render_duration(self._cool_off),
         )
 
     def _has_reviewing_passkey(self, viewer: str, now: datetime) -> bool:

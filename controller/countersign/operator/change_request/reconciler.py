@@ -44,6 +44,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import Json, JsonObject, get_name, get_uid
 from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.operator.change_request.ended_access import describe_ended_access
 from countersign.operator.change_request.history_condition import (
     build_history_writable_conditions,
     were_reviewers_told_undo_is_possible,
@@ -326,6 +327,7 @@ class ChangeRequestReconciler:
         seen = await self._check_if_change_was_executed(request, state, snapshot, now)
         approvers = list_approvers(request, state, snapshot)
         outcome = determine_change_request_outcome(state, seen, request, approvers, why_not_needed)
+        outcome = describe_ended_access(outcome, request, state, before, now)
         draft = _StatusDraft(request, state, before, outcome)
 
         await self._report_votes(draft, snapshot)

@@ -179,7 +179,7 @@ def determine_change_request_outcome(
                 REASON_TARGET_CHANGED,
             )
         case RequestPhase.PENDING:
-            return RequestOutcome(Outcome.PENDING, _describe_pending_request(request, state.tally))
+            return RequestOutcome(Outcome.PENDING, _describe_pending_request(request, state))
         case RequestPhase.USABLE:
             message = _describe_approved_request(request, state.tally, approvers)
             return RequestOutcome(Outcome.APPROVED, message)
@@ -188,7 +188,7 @@ def determine_change_request_outcome(
             assert rejection is not None
             return RequestOutcome(
                 Outcome.REJECTED,
-                f"{rejection.reviewer} rejected it: {_quote_comment(rejection.comment) or 'no comment'}",
+                f"{rejection.reviewer} rejected it: {quote_comment(rejection.comment) or 'no comment'}",
             )
         case RequestPhase.ENDED:
             return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
@@ -198,24 +198,31 @@ def _describe_approved_request(
     request: ChangeRequest, tally: ApprovalTally, approvers: tuple[str, ...]
 ) -> str:
     assert tally.usable_until is not None
-    names = join_names_with_and(approvers)
     until = format_time(tally.usable_until)
     if request.target.is_write_access:
         # Lists of open access show this sentence. It must stay true while the agent is suspended.
-        return f"{names} approved write access to namespace {request.target.name} for {request.requester.username}, until {until}."
+        return f"{describe_granted_access(request, approvers)}, until {until}."
+    names = join_names_with_and(approvers)
     verb = "confirmed it" if tally.confirmation else "approved"
     return f"{names} {verb}. The requester can now run the same command again, until {until}."
 
 
-def _describe_pending_request(request: ChangeRequest, tally: ApprovalTally) -> str:
+def describe_granted_access(request: ChangeRequest, approvers: tuple[str, ...]) -> str:
+    return f"{join_names_with_and(approvers)} approved write access to namespace {request.target.name} for {request.requester.username}"
+
+
+def _describe_pending_request(request: ChangeRequest, state: RequestState) -> str:
     """The message that says what a pending request is waiting for."""
+    tally = state.tally
     until = format_time(request.expires_at)
     if tally.confirmer:
         return f"Waiting for the requester, {tally.confirmer}, to confirm it with a confirming key, until {until}. That is the security key or passkey which this person registered for their own changes. They run: kubectl countersign confirm {request.meta.name}"
     parts = [
-        f"Waiting for approval ({tally.displayed_approval_count} of {tally.required} so far), until {until}.",
+        f"{sentences.PENDING} ({tally.displayed_approval_count} of {tally.required} so far), until {until}.",
         *describe_shortfalls(tally.shortfalls),
     ]
+    if state.shorter_access:
+        parts.insert(0, f"Approval would grant access {state.shorter_access}.")
     if tally.shared_agent:
         parts.append(SHARED_AGENT_NOTE)
     if tally.invalid:
@@ -233,7 +240,7 @@ def _clean_comment(comment: str) -> str:
     return " ".join("".join(char if char.isprintable() else " " for char in comment).split())
 
 
-def _quote_comment(comment: str) -> str:
+def quote_comment(comment: str) -> str:
     words = _clean_comment(comment)
     return f'"{words}"' if words else ""
 
