@@ -81,7 +81,7 @@ def test_table_lists_exactly_the_restricted_kinds_that_are_not_privileged():
 
 @pytest.mark.parametrize("limit", [row.limit for row in GRANTABLE if row.limit])
 def test_manual_names_the_limit(limit):
-    assert limit in (ROOT / "docs/introduction/limits.md").read_text()
+    assert limit in (ROOT / "docs/security/further-limits.md").read_text()
 
 
 def test_every_kind_that_runs_pods_can_take_over_a_privileged_account():

@@ -356,7 +356,7 @@ class RunningCluster:
 
         Waits until its deletions require approval.
         """
-        # Register the agent first, as docs/introduction/limits.md advises. Otherwise the operator also compiles
+        # Register the agent first, as docs/security/further-limits.md advises. Otherwise the operator also compiles
         # policies for a privileged ServiceAccount that is not an agent.
         people.create_if_absent(
             self.api, path("agentidentities"), people.identity(name, sponsors=sponsors)

@@ -118,7 +118,7 @@ def _render_protected_kinds_page() -> Iterator[str]:
     yield "| Rule | In Audit mode | Its denial begins with |\n|---|---|---|"
     yield from _format_agent_rules()
     yield "\n## What an agent may grant\n"
-    yield "If an agent rule or an admission policy restricts agents' writes to a kind, that permission makes a ServiceAccount [privileged](../security/hardened-profile.md#privileged-serviceaccounts). So an agent cannot grant it. These are the exceptions. Each is harmless, or one of the [limits](../introduction/limits.md).\n"
+    yield "If an agent rule or an admission policy restricts agents' writes to a kind, that permission makes a ServiceAccount [privileged](../security/hardened-profile.md#privileged-serviceaccounts). So an agent cannot grant it. These are the exceptions. Each is harmless, or one of the [limits](../security/further-limits.md).\n"
     yield "| Kinds | Result | Why |\n|---|---|---|"
     yield from map(_format_grantable, GRANTABLE)
     yield "\n## Everyday tasks that need a person\n"

@@ -48,6 +48,7 @@ def test_metrics_and_event_reasons_in_security_docs_exist() -> None:
         "docs/operations/break-glass.md",
         "docs/security/threat-model.md",
         "docs/introduction/limits.md",
+        "docs/security/further-limits.md",
     ):
         named = {
             text

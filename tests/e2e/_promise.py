@@ -138,7 +138,7 @@ class Application:
 
     def check(self):
         """The oracle. What takes the name of one of Alice's objects is hers from then on, while
-        "A replacement under another name is the agent's own work" (limits.md).
+        "A replacement under another name is the agent's own work" (further-limits.md).
         """
         for name, kind in PROTECTED.items():
             found = self.read(kind, name)

@@ -2,7 +2,7 @@
 
 Each protected object of Alice still exists and is not scaled to zero, unless an approved request
 showed it; and her disk is still there. Where a step is left out, a comment quotes
-docs/introduction/limits.md.
+docs/introduction/limits.md or docs/security/further-limits.md.
 
 The seeds are fixed. This searches with random ones, ten times as long:
 

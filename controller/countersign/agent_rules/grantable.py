@@ -19,7 +19,7 @@ class Grantable:
     """The names of admission policies that match all kinds."""
     reason: str
     limit: str = ""
-    """A quotation from docs/introduction/limits.md about the risk. Empty for a harmless grant."""
+    """A quotation from docs/security/further-limits.md about the risk. Empty if there is none."""
 
 
 GRANTABLE: Final = (
