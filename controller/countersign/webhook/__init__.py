@@ -14,6 +14,9 @@ through `app.py` and `routes.py`, and the steps share it as the `Admission` of `
   through `change_request_client.py`.
 - Steps 5 and 6, in `review.py` itself, call the history and write the decision log.
 
+`decider.py` runs steps 2 to 4 for one protected change. `write_access.py` uses it to answer /access,
+and to check an agent's access for the other routes. docs/architecture.md has a table of the routes.
+
 `dependencies.py` defines what the steps do their I/O with, and `metrics.py` has the metrics.
 Optional features add their routes and the history through `extension.py`.
 
