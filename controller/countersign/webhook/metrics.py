@@ -81,12 +81,12 @@ class PrometheusMetrics:
         )
         self._received = Counter(
             "countersign_webhook_requests_total",
-            "Requests to /validate and /rules.",
+            "Requests to /validate, /rules and /access.",
             registry=self._registry,
         )
         self._unreadable = Counter(
             "countersign_webhook_unreadable_total",
-            "Requests to /validate and /rules that were answered with a 4xx.",
+            "Requests to /validate, /rules and /access that were answered with a 4xx.",
             ["code"],
             registry=self._registry,
         )

@@ -65,7 +65,7 @@ _EXAMPLES: Final = """\
 def protect_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "protect",
-        "Create or update a ProtectedEnvironment, which sets how many reviewers must approve the deletion of a namespace or of anything in it.",
+        "Create or update a ProtectedEnvironment, which sets how many reviewers must approve the deletion of a namespace, or of its volumes, workloads and Services.",
         _EXAMPLES,
     )
     parser.add_argument(
