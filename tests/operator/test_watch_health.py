@@ -68,6 +68,16 @@ def test_stopped_watch_withdraws_claims_until_it_recovers(operator):
     assert get_status(operator)["strongerAccounts"] == ["ci/deployer"]
 
 
+def test_stopped_watch_leaves_a_false_condition_false(operator):
+    operator.watches.stopped = ["roles (forbidden)"]
+    assert report(operator)["VolumesRetained"].status == "Unknown"
+    meta = operator.world.snapshot().default_environment.meta
+    failed = Condition("VolumesRetained", holds=False, reason="Reset", message="One is on Delete.")
+    run_sync(operator.statuses.write_status(StatusReport(ENVIRONMENTS, meta, (failed,), {})))
+    condition = report(operator)["VolumesRetained"]
+    assert (condition.status, condition.message) == ("False", "One is on Delete.")
+
+
 def test_stopped_watch_is_reported_if_environments_have_never_synced(operator):
     operator.statuses.handle_watch_event(ENVIRONMENTS, "DELETED", {"metadata": {"name": "default"}})
     operator.watches.stopped = ["protectedenvironments (forbidden)"]

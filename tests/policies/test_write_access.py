@@ -74,6 +74,12 @@ def test_many_names_select_no_other_namespace():
     assert count_calls(WRITE, many) == 0
 
 
+def test_excluded_name_is_left_out_unless_another_environment_selects_it():
+    excluding = select("excluding", {NAME: "shop"}, exclude=("shop",))
+    assert count_calls(WRITE, [excluding]) == 0
+    assert count_calls(WRITE, [BY_NAME, excluding]) == 1
+
+
 @pytest.mark.parametrize("split", [False, True])
 def test_label_selector_leaves_out_kube_system_and_excluded_namespaces(split):
     gold = [select("gold", {"tier": "gold"}, exclude=("trial",))]

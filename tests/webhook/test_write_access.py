@@ -236,6 +236,20 @@ def test_own_work_needs_access(story):
     assert ask_both(story, request) == (Reason.HAS_ACCESS, Reason.OWN_WORK)
 
 
+def test_unprotected_deletion_needs_access_although_the_cache_shows_an_approval(story):
+    request = build_deletion(story)
+    story.sign(get_change_request_name(check_access(story, request)))
+    story.main.state.freeze()
+    assert check_access(story, request).reason is Reason.APPROVED
+
+    story.update_spec("reviewers", "bob", keys=[])
+    for name in ("default", "production"):
+        story.update_spec("protectedenvironments", name, protect="Data")
+    answer = check_access(story, request)
+    assert not answer.allowed
+    assert "you need write access" in answer.message
+
+
 def test_access_stands_in_for_no_approval_of_a_deletion(story):
     grant_access(story)
     assert ask_both(story, build_deletion(story)) == (Reason.HAS_ACCESS, Reason.PENDING)
