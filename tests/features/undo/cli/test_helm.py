@@ -97,6 +97,33 @@ def test_upgrade_ends_with_its_last_update_if_the_history_lacks_the_records(shop
     assert shop.read(SECOND)["binaryData"] == {"after": "1"}
 
 
+def build_hook(kind, revision, annotation="helm.sh/hook"):
+    metadata = {"annotations": {annotation: "pre-upgrade"}}
+    return build(kind, "migrate", metadata=metadata, spec={"image": str(revision)})
+
+
+@pytest.mark.parametrize("revisions", [[2], [2, 3]])
+@pytest.mark.parametrize("kind", ["Job", "Pod", "Secret"])
+@pytest.mark.parametrize("annotation", ["helm.sh/hook", "argocd.argoproj.io/hook"])
+def test_latest_run_of_a_hook_stays_and_its_configuration_returns(
+    shop, revisions, kind, annotation
+):
+    install(shop)
+    first = shop.create(build_hook(kind, 1, annotation))
+    for revision in revisions:
+        shop.delete(first)
+        [last] = upgrade(shop, build_hook(kind, revision, annotation), revision=revision)
+    assert (shop.undo(), shop.undo(), read_release(shop)) == (0, 0, REVERTED)
+    assert shop.read(first)["spec"] == (first if kind == "Secret" else last)["spec"]
+
+
+@pytest.mark.parametrize(("old", "new"), [("other", "helm.sh/hook"), ("helm.sh/hook", "other")])
+def test_job_is_a_conflict_unless_both_versions_are_hooks(shop, old, new):
+    shop.delete(shop.create(build_hook("Job", 1, old)))
+    shop.create(build_hook("Job", 2, new), KIRO)
+    assert (shop.undo(), shop.calls) == (1, [])
+
+
 def test_release_with_a_later_revision_is_left_to_its_owner(shop):
     install(shop)
     upgrade(shop, EXTRA)

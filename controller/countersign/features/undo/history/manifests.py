@@ -127,3 +127,12 @@ def describe_role_binding(document: JsonObject) -> str:
         if "roleRef" in document
         else ""
     )
+
+
+def get_hook_deletion_policy(document: JsonObject) -> str | None:
+    """Returns None for an object that is no hook of Helm or Argo CD."""
+    annotations = get_mapping(document, "metadata", "annotations")
+    for prefix in ("helm.sh", "argocd.argoproj.io"):
+        if f"{prefix}/hook" in annotations:
+            return get_string(annotations, f"{prefix}/hook-delete-policy")
+    return None

@@ -44,6 +44,7 @@ class UndoState(StrEnum):
 _STATES: Final = {
     StepCause.CANNOT_SHRINK: UndoState.CANNOT_SHRINK,
     StepCause.CLUSTER_NAME_TAKEN: UndoState.CHANGED_SINCE,
+    StepCause.HOOK_RAN_AGAIN: UndoState.NEEDS_REPLACE,
     StepCause.IMMUTABLE: UndoState.IMMUTABLE,
     StepCause.MAY_DELETE_DATA: UndoState.MAY_DELETE_DATA,
     StepCause.NAME_TAKEN: UndoState.NEEDS_REPLACE,

@@ -54,6 +54,7 @@ class StepCause(Enum):
     DEFAULT_TAKEN = "not as the default class, which is now {}"
     DEFAULT_UNKNOWN = "not as the default class, because you may not list the others"
     WOULD_RUN_AGAIN = "not recreated, because it would run a second time"
+    HOOK_RAN_AGAIN = "it is a later run of a hook, and undo does not revert what that did"
     NEEDED = "{} needs it, and {} deleted it"
     WENT_WITH = "it went with {}"
     IN_RELEASE = "it is part of the Helm release {1}"

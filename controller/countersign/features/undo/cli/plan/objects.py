@@ -38,7 +38,10 @@ from countersign.features.undo.history.kinds import (
     DATA_HOLDING_KINDS,
     would_creation_start_backup_or_job,
 )
-from countersign.features.undo.history.manifests import list_time_to_live_keys
+from countersign.features.undo.history.manifests import (
+    get_hook_deletion_policy,
+    list_time_to_live_keys,
+)
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, is_terminating
 
@@ -257,12 +260,20 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
     is_derived = is_regenerated(step.place, step.wanted) and is_regenerated(step.place, step.live)
     if is_derived and not (rewind.is_new or replace):
         return step.take(UndoAction.NOTHING)
+    if _is_later_run_of_hook(step) and not replace:
+        return step.take(UndoAction.STAYS, StepCause.HOOK_RAN_AGAIN.of())
     if not _may_replace(step, rewind, replace=replace):
         cause = StepCause.NAME_TAKEN if step.place.namespace else StepCause.CLUSTER_NAME_TAKEN
         return step.skip(cause.of(differences), action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):
         return step.skip(StepCause.MAY_DELETE_DATA.of(differences))
     return step.take(UndoAction.REPLACE, StepCause.FIELDS.of(differences))
+
+
+def _is_later_run_of_hook(step: UndoStep) -> bool:
+    """Hooks of other kinds, such as a Secret, can hold what the reverted workloads need."""
+    policies = map(get_hook_deletion_policy, (step.wanted, step.live))
+    return step.place.qualified_resource == "jobs.batch" and None not in policies
 
 
 def _may_replace(step: UndoStep, rewind: Rewind, *, replace: bool) -> bool:

@@ -1,7 +1,6 @@
 """Recognises the deletions with which Helm and Argo CD clean up after their hooks."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from countersign.api.names import RBAC
 from countersign.features.undo.cli.read.history import History
@@ -9,9 +8,8 @@ from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.history.entry import HistoryEntry
-from countersign.kube.document import JsonObject, get_string, get_string_map, get_uid
-
-_PREFIXES: Final = ("helm.sh", "argocd.argoproj.io")
+from countersign.features.undo.history.manifests import get_hook_deletion_policy
+from countersign.kube.document import get_uid
 
 
 def find_finished_hooks(
@@ -26,7 +24,7 @@ def find_finished_hooks(
     finished = set()
     lasting = []
     for change in reader.load_bodies(history, candidates):
-        policy = _get_deletion_policy(change.body.get("object", {}))
+        policy = get_hook_deletion_policy(change.body.get("object", {}))
         if policy is None:
             continue
         if "succeeded" in policy.lower():
@@ -41,12 +39,3 @@ def find_finished_hooks(
         if entry != latest[entry.place] or get_uid(live.get(entry.place)) not in ("", entry.uid):
             finished.add(entry)
     return finished
-
-
-def _get_deletion_policy(document: JsonObject) -> str | None:
-    """Returns None for an object that is no hook."""
-    annotations = get_string_map(document, "metadata", "annotations")
-    for prefix in _PREFIXES:
-        if f"{prefix}/hook" in annotations:
-            return get_string(annotations, f"{prefix}/hook-delete-policy")
-    return None
