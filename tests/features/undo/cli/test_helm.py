@@ -15,6 +15,7 @@ from tests.features.undo.cli._helm import (
 from tests.features.undo.cli._history import (
     FORBIDDEN,
     STORE,
+    TIMEOUT,
     build,
     build_binding,
     build_helm_revision,
@@ -148,12 +149,22 @@ def test_installation_is_deleted_only_with_the_created_flag(shop):
     assert (shop.undo(created=True), len(shop.calls)) == (0, 3)
 
 
-def test_release_whose_records_cannot_be_read_is_left_to_helm(shop):
+@pytest.mark.parametrize(
+    ("path", "error", "remedy"),
+    [
+        ("/secrets", FORBIDDEN, "Ask a cluster administrator to run"),
+        ("/shop/secrets", FORBIDDEN, "Ask a cluster administrator to run"),
+        ("/shop/secrets", TIMEOUT, "Once the API server answers, run"),
+    ],
+)
+def test_unreadable_revisions_lead_to_a_command_that_works(shop, path, error, remedy):
     install(shop)
     upgrade(shop)
-    shop.errors["get", "/secrets"] = FORBIDDEN
+    shop.errors["get", path] = error
     assert (shop.undo("shop/first"), shop.calls) == (1, [])
-    assert "the revisions of the Helm release web cannot be read" in shop.shown
+    assert re.search(f"Next: {remedy}:\n.* undo shop/first$", shop.shown)
+    shop.errors.clear()
+    assert (shop.undo("shop/first"), read_release(shop)) == (0, REVERTED)
 
 
 def uninstall(shop, revisions):

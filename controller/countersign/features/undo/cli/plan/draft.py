@@ -13,7 +13,6 @@ from countersign.features.undo.cli.plan.helm import (
     select_new_revisions,
     skip_reinstalled_releases,
 )
-from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.outside_index import OutsideIndex
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -21,6 +20,7 @@ from countersign.features.undo.cli.plan.volumes import explain_danger_to_claims
 from countersign.features.undo.cli.read.dependents import find_owners_of_claims
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.cli.select.selection import Selection
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
@@ -56,7 +56,7 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
     steps = list(map(identify_release, steps))
     new_revisions = {step.release: step for step in select_new_revisions(steps)}
     for release, revision in new_revisions.items():
-        steps = adjust_steps_for_release(steps, release, _list_live_revisions(cluster, revision))
+        steps = adjust_steps_for_release(steps, release, _list_revisions(cluster, revision))
     steps = skip_reinstalled_releases(steps)
     find_owners = cache(partial(find_owners_of_claims, cluster))
     for index, step in enumerate(steps):
@@ -73,12 +73,12 @@ def plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list
     return [step for step in steps if step.action is UndoAction.RESTORE or step.has_read_failed]
 
 
-def _list_live_revisions(cluster: KubectlClient, revision: UndoStep) -> list[JsonObject] | None:
-    """Returns all revisions of the step's Helm release, or None if they cannot be read."""
-    if revision.unreadable or StepCause.MALFORMED in revision.causes:
-        return None
+def _list_revisions(cluster: KubectlClient, revision: UndoStep) -> list[JsonObject] | Unreadable:
+    """Returns all live revisions of the step's Helm release."""
+    if revision.unreadable:
+        return revision.unreadable
     selector = f"owner=helm,name={revision.release.partition('/')[2]}"
     try:
         return list(list_all_pages(cluster, revision.place.collection_path, selector))
-    except KubectlError:
-        return None
+    except KubectlError as error:
+        return Unreadable(error)

@@ -22,6 +22,7 @@ from countersign.features.undo.cli.plan.helm_storage import (
 )
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import is_custom_resource_group
@@ -209,7 +210,7 @@ def select_reverted_upgrades(steps: Iterable[UndoStep]) -> list[UndoStep]:
 
 
 def adjust_steps_for_release(
-    steps: Sequence[UndoStep], release: str, live_revisions: Sequence[JsonObject] | None
+    steps: Sequence[UndoStep], release: str, live_revisions: Sequence[JsonObject] | Unreadable
 ) -> list[UndoStep]:
     """Adjusts the steps of a release of which the selected changes have created a revision.
 
@@ -224,20 +225,25 @@ def adjust_steps_for_release(
     4. None of their revisions exists now. The steps stay as they are.
     5. Otherwise the upgrade is reverted as a whole, which deletes what it added.
 
-    If an upgrade is skipped, the user is told to ask the release's owner, that is, the person or
-    team that deploys it, to deploy the right version.
+    If no other run of `undo` could revert the upgrade, the user is told to ask the release's owner,
+    that is, the person or team that deploys it, to deploy the right version.
 
-    `live_revisions` are the objects with the labels of its revisions, or None if they cannot be read.
+    `live_revisions` are the objects with the labels of its revisions.
     """
     own = [step for step in select_new_revisions(steps) if step.release == release]
     first = min(step.revision for step in own)
     name = release.partition("/")[2]
     ask_owner = StepCause.LEFT_TO_OWNER.of(str(first))
     # 1.
-    if first > 1 and live_revisions is None:
-        return _skip_release(steps, release, StepCause.RELEASE_UNREADABLE.of(name), ask_owner)
+    if isinstance(live_revisions, Unreadable):
+        why = StepCause.RELEASE_UNREADABLE.of(live_revisions.error)
+        if live_revisions.is_denied:
+            why = StepCause.RELEASE_FORBIDDEN.of()
+        return list(steps) if first == 1 else _skip_release(steps, release, why)
+    if first > 1 and any(StepCause.MALFORMED in step.causes for step in own):
+        return _skip_release(steps, release, StepCause.RELEASE_MALFORMED.of(name), ask_owner)
     # 2.
-    if _has_later_revision(own, live_revisions or ()):
+    if _has_later_revision(own, live_revisions):
         why = StepCause.LATER_REVISION.of(name)
         if first == 1:
             return _skip_writes_to_releases(steps, {release}, why)

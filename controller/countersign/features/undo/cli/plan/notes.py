@@ -146,7 +146,9 @@ class StepCause(Enum):
     # Helm
     NEW_IN_RELEASE = "it is new in the Helm release {}"
     NEW_IN_RELEASE_WITH_DATA = "it is new, but may hold data", "To delete it, add --created."
-    RELEASE_UNREADABLE = "the revisions of the Helm release {} cannot be read"
+    RELEASE_FORBIDDEN = "you may not read its Helm revisions", _AS_ADMINISTRATOR, Rerun.SAME
+    RELEASE_UNREADABLE = "its Helm revisions cannot be read: {}", READ_AGAIN, Rerun.SAME
+    RELEASE_MALFORMED = "a revision of the Helm release {} is malformed"
     LATER_REVISION = (
         "the Helm release {} has a later revision, which is not among the selected changes"
     )
