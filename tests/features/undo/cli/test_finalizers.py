@@ -490,3 +490,21 @@ def test_old_dependents_return_although_the_deletion_ended_a_day_later(cluster, 
         cluster.delete(held, by="")
     delete(cluster, owned, COLLECTOR, created=before if was_there else cluster.time)
     assert (cluster.undo(CRD, privileged=True), bool(cluster.read(owned))) == (0, was_there)
+
+
+@pytest.mark.parametrize(
+    ("group", "may_have_finalizers"),
+    [
+        ("metrics.k8s.io", False),
+        ("custom.metrics.k8s.io", False),
+        ("external.metrics.k8s.io", False),
+        ("biometrics.k8s.io", True),
+    ],
+)
+def test_metrics_api_that_is_down_delays_no_deployer(cluster, group, may_have_finalizers):
+    change(cluster, "ClusterRole", rules=[EVERYTHING])
+    cluster.uninstall(keep=CLUSTER_SCOPED)
+    cluster.doom_namespace()
+    cluster.discovery["/apis"] = {"groups": [{"name": group, "versions": [{"version": "v1"}]}]}
+    cluster.errors["get", f"/apis/{group}/"] = UNAVAILABLE
+    assert is_held_back(cluster) == may_have_finalizers

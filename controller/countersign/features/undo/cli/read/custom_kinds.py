@@ -29,7 +29,8 @@ def list_custom_kinds(cluster: KubectlClient) -> list[CustomKind]:
     calls = []
     for group in groups:
         name = get_string(group, "name")
-        if name not in BUILT_IN_GROUPS:
+        # The metrics APIs are often down, and store no objects that could have finalizers.
+        if name not in BUILT_IN_GROUPS and not f".{name}".endswith(".metrics.k8s.io"):
             versions = get_list(group, "versions")  # The preferred one is the first.
             calls += [partial(_list_version, cluster, name, found["version"]) for found in versions]
     kinds: dict[str, CustomKind] = {}
