@@ -530,3 +530,11 @@ def test_denied_deletion_of_a_new_object_is_reported_with_its_cause(shop, answer
         True,
         True,
     )
+
+
+def test_copy_with_more_fields_than_the_webhook_compares_is_restored_and_reversed(shop):
+    large = SETTINGS | {"data": dict.fromkeys(map(str, range(21_000)), "x")}
+    shop.delete(shop.create(large))
+    shop.create(SETTINGS)
+    assert (shop.undo(replace=True), len(shop.read(large)["data"])) == (0, 21_000)
+    assert (shop.undo(find_run(shop)), len(shop.read(large)["data"])) == (0, 1)

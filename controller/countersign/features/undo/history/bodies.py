@@ -12,6 +12,7 @@ from countersign.features.undo.history.entry import (
     compress_body,
 )
 from countersign.features.undo.history.fields import (
+    PLUGIN_DIFF_BYTES,
     compute_digest,
     diff_fields,
     select_client_written_fields,
@@ -27,6 +28,7 @@ def build_history_entry_body(
     new_object: JsonObject,
     *,
     subresource: str = "",
+    max_bytes: int = PLUGIN_DIFF_BYTES,
 ) -> Json | None:
     """Return the entry's body, or None for an update that changes nothing.
 
@@ -47,11 +49,9 @@ def build_history_entry_body(
         )
         fields = diff_fields(old_object, new_object)
         return {"fields": fields, "subresource": subresource} if fields else None
-    if not (
-        fields := diff_fields(
-            old_object, new_object, omit_new_values=place.qualified_resource == "secrets"
-        )
-    ):
+    is_secret = place.qualified_resource == "secrets"
+    fields = diff_fields(old_object, new_object, omit_new_values=is_secret, max_bytes=max_bytes)
+    if not fields:
         return None
     return {
         "fields": fields,

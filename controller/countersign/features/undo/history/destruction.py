@@ -13,6 +13,7 @@ from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.entry import WHOLE_OBJECT, ObjectLocation
 from countersign.features.undo.history.fields import (
+    WEBHOOK_DIFF_BYTES,
     TooManyChangesError,
     compute_digest,
     diff_fields,
@@ -60,8 +61,9 @@ def identify_destroyed_part(request: Request) -> str:
         return ""
     if request.alterations:
         return WHOLE_OBJECT
+    versions = (request.old_object or {}, request.object or {})
     try:
-        fields = diff_fields(request.old_object or {}, request.object or {}, omit_new_values=True)
+        fields = diff_fields(*versions, omit_new_values=True, max_bytes=WEBHOOK_DIFF_BYTES)
     except (TooManyChangesError, RecursionError):
         return WHOLE_OBJECT
     paths = sorted(_name_steps(field) for field in fields if _destroys_value(field))

@@ -15,7 +15,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.bodies import build_history_entry_body, pack_body
 from countersign.features.undo.history.destruction import find_environments, locate_object
 from countersign.features.undo.history.entry import ALWAYS, NAME_TOO_LONG, HistoryEntry
-from countersign.features.undo.history.fields import TooManyChangesError
+from countersign.features.undo.history.fields import WEBHOOK_DIFF_BYTES, TooManyChangesError
 from countersign.features.undo.history.kinds import (
     is_ephemeral_object,
     is_recorded_kind,
@@ -131,6 +131,7 @@ def _pack_or_omit_body(request: Request, *, with_secrets: bool) -> tuple[bytes, 
             request.old_object or {},
             request.object or {},
             subresource=request.subresource,
+            max_bytes=WEBHOOK_DIFF_BYTES,
         )
         if body is None:
             return None

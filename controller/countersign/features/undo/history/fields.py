@@ -43,7 +43,9 @@ _DROPPED_WHEN_EMPTY: Final = (
 # leave no space for the old value.
 _MAX_NEW_VALUE_LENGTH: Final = 8192
 # Each field repeats its whole path, so a diff can be thousands of times as large as the objects.
-_MAX_DIFF_BYTES: Final = 8 * 2**20
+# The plugin's limit is that of an unpacked entry, in which it saves what it overwrites.
+PLUGIN_DIFF_BYTES: Final = 32 * 2**20
+WEBHOOK_DIFF_BYTES: Final = 8 * 2**20
 _BYTES_PER_FIELD: Final = 400
 
 
@@ -99,7 +101,13 @@ def _replace_nulls(value: object) -> object:
     return value
 
 
-def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = False) -> list[Json]:
+def diff_fields(
+    old: JsonObject,
+    new: JsonObject,
+    *,
+    omit_new_values: bool = False,
+    max_bytes: int = PLUGIN_DIFF_BYTES,
+) -> list[Json]:
     """List the fields that differ between two versions of an object.
 
     With `omit_new_values`, leave out the new values. Raises TooManyChangesError.
@@ -110,7 +118,7 @@ def diff_fields(old: JsonObject, new: JsonObject, *, omit_new_values: bool = Fal
         (), select_client_written_fields(old), select_client_written_fields(new)
     ):
         size += _BYTES_PER_FIELD + len(repr(path))
-        if size > _MAX_DIFF_BYTES:
+        if size > max_bytes:
             raise TooManyChangesError("too many fields differ")
         field: Json = {"path": list(path)} | ({} if before is _ABSENT else {"old": before})
         if after is not _ABSENT:

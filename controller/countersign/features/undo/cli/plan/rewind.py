@@ -67,11 +67,11 @@ class Version:
             return 0
         reverted = 0
         fields = list_unreverted_fields(change)
+        of_later_updates = list(self._failed)  # The fields of one update do not overlap.
         for field in fields:
             name = format_field_path(field)
-            self._failed = {
-                key: rewind_old_value(each, field) for key, each in self._failed.items()
-            }
+            for key in of_later_updates:
+                self._failed[key] = rewind_old_value(self._failed[key], field)
             if is_item_renamed_and_not_revertible(self.document, field, fields, self._failed):
                 self._failed[name] = field
             # Once somebody else has written a field, its older changes are not reverted either.
