@@ -27,8 +27,7 @@ def excuse_autoscaled_replicas(
 
 def differs_only_in_replicas(step: UndoStep) -> bool:
     """Whether the step would revert nothing else."""
-    fields = [note.details[0] for note in step.notes if note.cause is StepCause.FIELDS]
-    return fields == [[_REPLICAS]] and not step.obstacles
+    return step.fields == [_REPLICAS] and not step.obstacles
 
 
 def is_autoscaled(

@@ -140,6 +140,11 @@ class UndoStep(NamedTuple):
     def causes(self) -> set[StepCause]:
         return {each.cause for each in (*self.notes, *self.obstacles)}
 
+    @property
+    def fields(self) -> Sequence[str]:
+        """The names of the fields that it reverts or replaces."""
+        return next((note.details[0] for note in self.notes if note.cause is StepCause.FIELDS), ())
+
     def take(self, action: UndoAction, *notes: StepNote) -> "UndoStep":
         """Returns the step with this action and these notes. It keeps its obstacles."""
         return self._replace(action=action, notes=notes)

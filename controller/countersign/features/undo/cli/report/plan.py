@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.outages import Outages
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
@@ -17,6 +18,7 @@ from countersign.features.undo.cli.report.deletions import (
     format_volume_count_and_size,
     format_volume_lines,
 )
+from countersign.features.undo.cli.report.values import describe_values, suggest_diffs
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
@@ -72,6 +74,8 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(items)))])
     elif items:
         terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(_build_rows(items)))
+    if suggestion := suggest_diffs(plan.steps):
+        terminal.print_line(suggestion)
     if plan.has_work and any(cause.always for cause in selection.causes):
         warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
         terminal.print_line(style_yellow(warning))
@@ -181,6 +185,11 @@ def _find_separate_deleter(step: UndoStep, selection: Selection) -> str:
 def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:
     notes = []
     for note in step.notes:
+        if note.cause is StepCause.FIELDS:
+            values = describe_values(step)
+            others = note.cause.of([name for name in step.fields if name not in values])
+            notes += [*values.values(), others.describe(plan.names)]
+            continue
         hint = "" if note.cause.rerun else note.cause.remedy.removesuffix(".")
         notes.append(f"{note.describe(plan.names)}. {hint}".removesuffix(". "))
     notes.append(_ADDED.get(step.reason, ""))
