@@ -51,7 +51,7 @@ def test_namespace_returns_with_only_what_the_same_user_pruned_just_before(clust
     assert list_names(cluster) == ["key", "pruned"]
     assert " shop " not in list_deletions(cluster)
     delete(cluster, build("Secret", "key"), "erin")
-    assert cluster.undo("shop") == 0
+    assert (cluster.undo("shop"), "was deleted again" in cluster.shown) == (1, True)
     assert list_names(cluster) == ["pruned"]
 
 

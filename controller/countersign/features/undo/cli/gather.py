@@ -50,7 +50,7 @@ def gather_selection(context: Context, wanted: HistoryFilter) -> Selection:
         terminal.print_line(style_yellow(warning))
     if selection.causes:
         selection = _wait_for_cascades(context, selection)
-    return selection
+    return selection._replace(names=frozenset(wanted.names))
 
 
 def _wait_for_records(context: Context, selection: Selection) -> Selection:

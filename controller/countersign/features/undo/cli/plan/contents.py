@@ -13,7 +13,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import load_cascades
 from countersign.features.undo.cli.read.claims import mounts_claim
 from countersign.features.undo.cli.read.live import try_reading_live_objects
-from countersign.features.undo.cli.read.presence import Present, is_alive
+from countersign.features.undo.cli.read.presence import Present, is_alive, is_deleted
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -126,6 +126,18 @@ def add_cascades(context: Context, draft: Draft) -> Draft:
         if not (key in changes and changes[key].selected):
             changes[key] = change._replace(undone=change.undone and not selection.is_gone_again)
     return draft._replace(changes=list(changes.values()))
+
+
+def reopen_named_changes(context: Context, draft: Draft) -> Draft:
+    """Clears the mark `undone` of each change that the user has named, if its object is gone."""
+    undone = [change.entry for change in draft.changes if change.undone]
+    named = {entry for entry in undone if entry.name in draft.selection.names}
+    live = try_reading_live_objects(context.cluster, {entry.place for entry in named})
+    changes = []
+    for change in draft.changes:
+        is_open = change.entry in named and is_deleted(live[change.entry.place])
+        changes.append(change._replace(undone=False) if is_open else change)
+    return draft._replace(changes=changes)
 
 
 def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:

@@ -61,6 +61,7 @@ def join_objects(
         joins = list(group)
         draft = _apply_joins(context, draft, joins, reasons)
         if timing is _Timing.BEFORE_STEPS:
+            draft = contents.reopen_named_changes(context, draft)
             steps = plan_steps(context, rewind_uninstalled_revisions(draft.changes))
             draft = draft._replace(steps=steps)
         while timing is _Timing.REPEATED and draft.checked < len(draft.steps):

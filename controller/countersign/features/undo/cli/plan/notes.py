@@ -23,6 +23,7 @@ class Rerun(Enum):
     SAME = auto()
     INTO_EXISTING = auto()
     REPLACE = auto()
+    BY_NAME = auto()
     WAIT = auto()
 
 
@@ -90,6 +91,11 @@ class StepCause(Enum):
     NOT_FOUND = (
         "it was not found, and the selected changes do not include its deletion",
         "If `changes` lists no deletion either, recreate it from your own manifests.",
+    )
+    GONE_AGAIN = (  # Its detail has the names of its changes.
+        "it was deleted again after an earlier undo",
+        "If that was not intended, and `undo` lists no later deletion, restore the earlier copy with:",
+        Rerun.BY_NAME,
     )
     MAY_DELETE_DATA = (
         "Kubernetes could delete data if this were reverted: {}",

@@ -36,6 +36,7 @@ from countersign.features.undo.history.evidence import (
 from countersign.features.undo.history.fields import diff_fields, strip_metadata_and_status
 from countersign.features.undo.history.kinds import (
     DATA_HOLDING_KINDS,
+    RECREATED_BY_CONTROLLERS,
     would_creation_start_backup_or_job,
 )
 from countersign.features.undo.history.manifests import (
@@ -115,6 +116,9 @@ def plan_undo_step(
         return step.skip(StepCause.MALFORMED.of())
     if step.action is not UndoAction.NOTHING:
         return step
+    if _is_deleted_again(changes, live):
+        names = [change.entry.name for change in changes]
+        return step.skip(StepCause.GONE_AGAIN.of(names), action=UndoAction.STAYS)
     managers = get_list(live, "metadata", "managedFields")
     if any(get_string(each, "manager") == UNDO_FIELD_MANAGER for each in managers):
         return step.take(UndoAction.FINISH)
@@ -125,6 +129,17 @@ def plan_undo_step(
     if step.unrestored and not step.changes:
         return step.take(UndoAction.STAYS, StepCause.COPY_NOT_RESTORED.of())
     return step
+
+
+def _is_deleted_again(changes: Sequence[RecordedChange], live: JsonObject) -> bool:
+    """Whether the object would have to be restored, if no earlier run had undone its changes."""
+    if (live and not is_terminating(live)) or not any(change.undone for change in changes):
+        return False
+    again = plan_undo_step([change._replace(undone=False) for change in changes], live)
+    is_renamed = again.place.qualified_resource in RECREATED_BY_CONTROLLERS
+    if is_renamed and is_regenerated(again.place, again.wanted):
+        return False  # Its controller routinely replaces it under a new name.
+    return again.action in (UndoAction.RESTORE, UndoAction.CANNOT)
 
 
 def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep:

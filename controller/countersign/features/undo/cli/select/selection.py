@@ -40,6 +40,8 @@ class Selection(NamedTuple):
     """It says how to undo what the user may also have meant."""
 
     # gather.py sets the following fields, once it has waited.
+    names: frozenset[str] = frozenset()
+    """The NAME arguments."""
     unfinished: Mapping[ObjectLocation, str] = MappingProxyType({})
     """The objects whose deletion Kubernetes does not finish, each with the error."""
     deleted_namespaces: Sequence[HistoryEntry] = ()

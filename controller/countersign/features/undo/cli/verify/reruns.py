@@ -26,6 +26,10 @@ def format_rerun(
     options = context.options
     words = _list_selection(wanted, options, plan)
     excepted = list(options.without)
+    if rerun is Rerun.BY_NAME:
+        notes = [note for step in plan.steps for note in step.obstacles]
+        words = [name for note in notes if note.cause.rerun is rerun for name in note.details[0]]
+        return format_command("undo", *words)
     if rerun is Rerun.REPLACE and not options.replace:
         spared = _list_spared(plan, verdict)
         conflicts = _name_conflicts(context.records, plan, verdict, spared)
