@@ -60,9 +60,30 @@ def test_parser_rejects_invalid_resources_and_names_the_field_and_the_fix(case):
         PARSERS[case.kind](round_trip_through_json(case.object))
     plural = PLURALS[case.kind]
     assert str(caught.value).startswith(f"{plural}.kube-countersign.dev/case: {case.field}")
-    assert str(caught.value).endswith(f"; correct it (kubectl explain {plural}.spec)")
+    remedy = f"; correct it (kubectl explain {plural}.spec)"
+    if "no such field" in str(caught.value) or "input should be '" in str(caught.value):
+        remedy = "upgrade the plugin, and any older pods"
+    assert str(caught.value).endswith(remedy)
     assert isinstance(caught.value, CountersignError)
     assert "^" not in str(caught.value), "a regular expression helps nobody"
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "status"),
+    [
+        *((kind, {"newer": 1}, {}) for kind in PARSERS),
+        ("ProtectedEnvironment", {"mode": "Newer"}, {}),
+        ("ProtectedEnvironment", {"approvals": {"newer": 1}}, {}),
+        ("ProtectedEnvironment", {"approvals": {"required": 1000}}, {}),
+        ("ProtectedEnvironment", {}, {"lockdown": {"newer": 1}}),
+        ("AgentIdentity", {}, {"suspension": {"newer": 1}}),
+    ],
+)
+def test_stored_object_with_a_newer_schema_asks_for_an_upgrade(kind, spec, status):
+    stored = build_resource(kind, SPECS[kind] | spec) | {"status": status}
+    stored["metadata"]["uid"] = "1"
+    with pytest.raises(MalformedObjectError, match="upgrade the plugin"):
+        PARSERS[kind](stored)
 
 
 def test_agent_identity_is_parsed_with_all_fields():

@@ -111,3 +111,9 @@ def test_doctor_prints_the_binding_that_a_sponsor_lacks_for_ending_access():
         "--clusterrole=countersign-agent-requests",
         "--user=o'neil; ls",
     ]
+
+
+def test_reviewer_with_a_newer_field_asks_for_an_upgrade():
+    cluster = build_team()
+    get_spec(cluster, "reviewers", "bob")["newer"] = True
+    assert "upgrade the plugin" in check(cluster)[0].message

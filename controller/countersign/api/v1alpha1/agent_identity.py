@@ -22,6 +22,7 @@ from countersign.api.v1alpha1.base import (
     Time,
     Username,
     build_validation_rule,
+    choose_remedy,
     is_in_force,
     parse_meta_and_spec,
 )
@@ -292,7 +293,8 @@ def _parse_suspension(obj: JsonObject, name: str) -> Suspension | None:
     try:
         model = SuspensionModel.model_validate(written)
     except ValidationError as error:
+        remedy = choose_remedy(obj, error, "write it with `kubectl countersign suspend`")
         raise MalformedObjectError(
-            f"{AGENT_IDENTITY.crd_name}/{name}: status.suspension is not valid; write it with `kubectl countersign suspend`"
+            f"{AGENT_IDENTITY.crd_name}/{name}: status.suspension is not valid; {remedy}"
         ) from error
     return Suspension(model.id, model.by, model.since, model.reason)

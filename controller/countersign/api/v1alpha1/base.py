@@ -322,14 +322,28 @@ def _parse_field(
         for step in first["loc"]:
             path += f"[{step}]" if isinstance(step, int) else f".{step}"
         remedy = f"correct it (kubectl explain {plural}.{name})" if plural else "correct it"
+        if issubclass(model, Closed):
+            remedy = choose_remedy(obj, error, remedy)
         raise MalformedObjectError(
             f"{description}: {path}: {_describe_validation_error(first)}; {remedy}"
         ) from error
 
 
+def choose_remedy(obj: JsonObject, error: ValidationError, correction: str) -> str:
+    """Returns the `correction`, unless the object seems to follow a newer schema than ours.
+
+    A stored object has passed its CRD's schema, which lacks only our own checks (`value_error`).
+    """
+    faults = {details["type"] for details in error.errors()} - {"value_error"}
+    is_stored = get_string(obj, "metadata", "uid")
+    if (faults and is_stored) or faults & {"extra_forbidden", "enum", "literal_error"}:
+        return "it needs a newer Countersign, so upgrade the plugin, and any older pods"
+    return correction
+
+
 def _describe_validation_error(error: ErrorDetails) -> str:
     if error["type"] == "extra_forbidden":
-        return "there is no such field"
+        return "this version has no such field"
     if error["type"] == "missing":
         return "is missing"
     if error["type"] == "too_long":

@@ -45,6 +45,7 @@ from countersign.api.v1alpha1.base import (
     Time,
     Username,
     build_validation_rule,
+    choose_remedy,
     declare_list_type_map,
     is_in_force,
     parse_meta_and_spec,
@@ -500,6 +501,7 @@ def _parse_lockdown(obj: JsonObject) -> Lockdown | None:
     try:
         return LockdownModel.model_validate(written).to_lockdown()
     except ValidationError as error:
+        remedy = choose_remedy(obj, error, "remove it, and the operator writes it again")
         raise MalformedObjectError(
-            f"{PROTECTED_ENVIRONMENT.crd_name}: status.lockdown cannot be read; remove it, and the operator writes it again"
+            f"{PROTECTED_ENVIRONMENT.crd_name}: status.lockdown cannot be read; {remedy}"
         ) from error

@@ -8,6 +8,7 @@ from countersign.api.names import GROUP, MANUAL
 from countersign.api.types import Subject, SubjectKind
 from countersign.api.usernames import casefold_username
 from countersign.api.views import AgentView, ConditionsView, read_agent, read_reviewer
+from countersign.cache.store import parse_or_substitute
 from countersign.cli.access import (
     RbacObjects,
     build_snapshot,
@@ -44,6 +45,9 @@ def check_people(
     snapshot = build_snapshot(
         objects.identities, reviewers, objects.environments, objects.namespaces
     )
+    for reviewer in reviewers:
+        if error := parse_or_substitute("reviewers", reviewer)[1]:
+            yield Finding(FindingState.CHECK, f"doctor cannot count a reviewer: {error}.")
     yield from _check_quorums(snapshot, rbac.parse(), now)
     yield from check_expiring_keys(snapshot, now)
     yield from _check_who_may_run_agents(snapshot, rbac)

@@ -539,3 +539,12 @@ def test_copy_with_more_fields_than_the_webhook_compares_is_restored_and_reverse
     shop.create(SETTINGS)
     assert (shop.undo(replace=True), len(shop.read(large)["data"])) == (0, 21_000)
     assert (shop.undo(find_run(shop)), len(shop.read(large)["data"])) == (0, 1)
+
+
+def test_environment_with_a_newer_field_asks_for_an_upgrade(shop):
+    shop.delete(shop.create(build("Deployment", "web")))
+    [environment] = [found for found in shop.objects.values() if "protectFrom" in str(found)]
+    environment["spec"]["newer"] = True
+    with pytest.raises(CountersignError, match=r"spec\.newer.*upgrade the plugin") as caught:
+        shop.undo()
+    assert "delete" not in str(caught.value)

@@ -1,4 +1,4 @@
-"""Reads who is an agent today, and who may do what. Everything here raises KubectlError."""
+"""Reads who is an agent today, and who may do what. Everything here raises CountersignError."""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -6,7 +6,7 @@ from functools import cached_property, partial
 from typing import Final
 
 from countersign.api.names import API_VERSION
-from countersign.cache.store import ClusterCache
+from countersign.cache.store import ClusterCache, parse_or_raise
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.cli.read.live import list_all_pages
@@ -54,6 +54,7 @@ class LiveAccess:
         store = ClusterCache("")
         for plural in ("protectedenvironments", "agentidentities", "namespaces"):
             for document in self.get_objects(plural).values():
+                parse_or_raise(plural, document)  # The cache's own error has the webhook's remedy.
                 store.apply_watch_event(plural, "ADDED", document)
         return store.snapshot()
 
