@@ -285,7 +285,7 @@ def test_undo_reports_a_deleted_volume_and_does_not_recreate_its_pvc(cluster):
     ):
         run_undo(cluster, cluster.build_interactive_terminal(), "payments", LATER, yes=True)
     assert (
-        "payments/data-0, because its disk is gone: PersistentVolume pv-payments-1-0 no longer exists."
+        "payments/data-0, because its PersistentVolume no longer exists: pv-payments-1-0."
         in cluster.shown
     )
     assert list(cluster.get_objects_by_name("persistentvolumeclaims")) == ["data-1"], (

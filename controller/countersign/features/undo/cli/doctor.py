@@ -19,12 +19,13 @@ from countersign.cli.commands.doctor_setup import (
     Finding,
     FindingState,
 )
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.kubectl import KubectlError, list_if_allowed
+from countersign.cli.printed_commands import format_kubectl
 from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.history.entry import ALWAYS
 from countersign.features.undo.history.eviction import DELETIONS, SIGNED, Eviction, parse_evictions
-from countersign.kube.document import JsonObject, get_name, get_string
+from countersign.kube.document import JsonObject, get_name, get_string, is_terminating
 from countersign.kube.durations import parse_duration
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
@@ -35,10 +36,26 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     yield from check_agents_reading_secret_history(objects.identities, store)
     yield from check_history_writable(objects.environments, store)
     yield from check_reach_of_recorded_deletions(objects)
+    yield from check_terminating_volumes(objects)
     if warning := check_recorded_namespaces_retain_volumes(objects):
         yield warning
     else:
         yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
+
+
+def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
+    """A deleted PersistentVolume keeps working while it is bound, so nobody else notices."""
+    names = [
+        get_name(volume)
+        for volume in list_if_allowed(objects.cluster, "persistentvolumes") or ()
+        if is_terminating(volume) and get_string(volume, "status", "phase") == "Bound"
+    ]
+    if names:
+        yield Finding(
+            FindingState.CHECK,
+            f"These bound PersistentVolumes are being deleted: {format_truncated_list(names, MAX_NAMES_LISTED)}. Each disappears with its PVC, which undo then cannot restore, even if the disk is retained.",
+            f"save the manifests, from which you can create them again for their disks: {format_kubectl('get', 'persistentvolumes', '-o', 'yaml')}",
+        )
 
 
 def check_recorded_namespaces_retain_volumes(objects: ClusterObjects) -> Finding | None:

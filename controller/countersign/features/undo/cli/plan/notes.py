@@ -169,8 +169,8 @@ class StepCause(Enum):
     UPGRADE_SKIPPED = "another object of its Helm upgrade is skipped"
     # Volumes
     VOLUME_GONE = (
-        "its disk is gone: PersistentVolume {} no longer exists",
-        "Unless your storage system still has the disk, restore the data from your own backups. To restore its workloads, create a new PVC, and skip this one with --except.",
+        "its PersistentVolume no longer exists: {}",
+        "A retained disk outlives its PersistentVolume, so look for it in your storage system before you use your own backups. To restore its workloads, create a new PVC, and skip this one with --except.",
     )
     VOLUME_NOT_RETAINED = (
         "Countersign does not retain its disk: PersistentVolume {} still exists",
