@@ -143,3 +143,11 @@ def test_cluster_without_a_history_is_named(shop, run):
     del shop.objects["clusterrolebindings", "", STORE]
     with pytest.raises(CountersignError, match="has no change history"):
         run("changes")
+
+
+def test_help_groups_the_flags_that_can_lose_data(capsys):
+    with pytest.raises(SystemExit):
+        undo.undo_command(["--help"])
+    group = capsys.readouterr().out.partition("flags that can lose data:")[2].partition("\n\n")[0]
+    flags = [word for word in group.split() if word.startswith("--")]
+    assert flags == ["--accept-loss", "--finish-deletions"]

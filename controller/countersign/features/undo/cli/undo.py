@@ -68,14 +68,6 @@ def _build_parser() -> argparse.ArgumentParser:
             "do not ask before writing roles, bindings and other objects that could give somebody more permissions",
         ),
         (
-            ["--accept-loss"],
-            "overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
-        ),
-        (
-            ["--finish-deletions"],
-            "restore an operator even if its custom resources are terminating; it then deletes them, and their data",
-        ),
-        (
             ["--dry-run"],
             "print the plan, try its writes in a dry run, and exit with 1 if the same command with --yes would fail",
         ),
@@ -94,6 +86,17 @@ def _build_parser() -> argparse.ArgumentParser:
         action="store_const",
         const=_DEFAULT_WAIT,
         help="wait until the restored and reverted workloads are ready, and exit with 1 if they are not after five minutes, or after the time given as in --wait=10m",
+    )
+    dangerous = parser.add_argument_group("flags that can lose data")
+    dangerous.add_argument(
+        "--accept-loss",
+        action="store_true",
+        help="overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
+    )
+    dangerous.add_argument(
+        "--finish-deletions",
+        action="store_true",
+        help="restore an operator even if its custom resources are terminating; it then deletes them, and their data",
     )
     return parser
 
