@@ -5,7 +5,8 @@ import shlex
 
 import pytest
 
-from countersign.features.undo.cli import changes, discard, undo
+from countersign.cli.kubectl import KubectlError
+from countersign.features.undo.cli import changes, dialog, discard, undo
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time, render_time
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build
@@ -151,3 +152,9 @@ def test_help_groups_the_flags_that_can_lose_data(capsys):
     group = capsys.readouterr().out.partition("flags that can lose data:")[2].partition("\n\n")[0]
     flags = [word for word in group.split() if word.startswith("--")]
     assert flags == ["--accept-loss", "--finish-deletions"]
+
+
+def test_denied_command_is_repeated_for_an_administrator_without_impersonation(shop):
+    explained = dialog.explain_permission_errors(shop, "undo --as=dan shop --as-group ops")
+    with pytest.raises(CountersignError, match=r"countersign undo shop$"), explained:
+        raise KubectlError(FORBIDDEN, FORBIDDEN)

@@ -167,6 +167,16 @@ def test_unreadable_revisions_lead_to_a_command_that_works(shop, path, error, re
     assert (shop.undo("shop/first"), read_release(shop)) == (0, REVERTED)
 
 
+def test_administrators_command_keeps_the_cluster_but_impersonates_nobody(shop, monkeypatch):
+    flags = ["--as", "dana", "--context", "prod", "--as-group=on call"]
+    monkeypatch.setattr("sys.argv", ["kubectl-countersign", "undo", *flags])
+    install(shop)
+    upgrade(shop)
+    shop.errors["get", "/secrets"] = FORBIDDEN
+    assert shop.undo() == 1
+    assert shop.shown.endswith(" undo --by kiro --context prod\n")
+
+
 def uninstall(shop, revisions):
     for each in (FIRST, SECOND, *(build_helm_revision(each, "") for each in revisions)):
         shop.delete(each)

@@ -1,8 +1,10 @@
 """Says what a command is waiting for, or which permission it lacks."""
 
+import shlex
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from typing import Final
 
 from countersign.api import sentences
@@ -74,6 +76,15 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
             ) from None
         if error.is_rbac_denial:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. The manual says what people on call can do: {MANUAL}operations/undo.md#let-people-on-call-undo\nAsk a cluster administrator to run: {get_program_name()} {command}"
+                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. The manual says what people on call can do: {MANUAL}operations/undo.md#let-people-on-call-undo\nAsk a cluster administrator to run: {get_program_name()} {drop_impersonation(command)}"
             ) from None
         raise
+
+
+def drop_impersonation(command: str) -> str:
+    """With these flags, an administrator would have only this user's permissions."""
+    return shlex.join(
+        word
+        for before, word in pairwise(["", *shlex.split(command)])
+        if not {before, word.partition("=")[0]} & {"--as", "--as-group"}
+    )

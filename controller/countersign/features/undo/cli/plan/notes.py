@@ -267,10 +267,6 @@ class StepCause(Enum):
     )
     STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
 
-    @property
-    def needs_administrator(self) -> bool:
-        return self.remedy.lower().endswith(_AS_ADMINISTRATOR.lower())
-
     def of(self, *details: Detail) -> "StepNote":
         return StepNote(self, details)
 
@@ -281,6 +277,10 @@ class StepNote(NamedTuple):
 
     def describe(self, names: ObjectNames) -> str:
         return self.cause.template.format(*(_format_detail(part, names) for part in self.details))
+
+
+def needs_administrator(remedy: str) -> bool:
+    return remedy.lower().endswith(_AS_ADMINISTRATOR.lower())
 
 
 def describe_notes(notes: Iterable[StepNote], names: ObjectNames) -> str:

@@ -7,7 +7,8 @@ from itertools import groupby
 from typing import Final
 
 from countersign.cli.terminal import Terminal, style_green, style_yellow
-from countersign.features.undo.cli.plan.notes import Rerun
+from countersign.features.undo.cli.dialog import drop_impersonation
+from countersign.features.undo.cli.plan.notes import Rerun, needs_administrator
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.verdict import (
@@ -39,7 +40,8 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
 
 def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
     """The user reads this before the question, and the command only at the end."""
-    if any(note.cause.needs_administrator for step in plan.steps for note in step.obstacles):
+    remedies = (note.cause.remedy for step in plan.steps for note in step.obstacles)
+    if any(map(needs_administrator, remedies)):
         line = "A cluster administrator can undo what you may not, also after you have undone the rest."
         terminal.print_line(style_yellow(line))
 
@@ -134,7 +136,10 @@ def print_next_steps(
                 heading = f"Next, for {format_truncated_list(subjects, _MAX_LISTED)}"
             terminal.print_line(style_yellow(f"{heading}: {remedy}"))
             if rerun:
-                terminal.print_line(f"  {format_rerun(rerun)}")
+                command = format_rerun(rerun)
+                if needs_administrator(remedy):
+                    command = drop_impersonation(command)
+                terminal.print_line(f"  {command}")
 
 
 def _group(
