@@ -3,7 +3,7 @@
 import pytest
 
 from tests.features.undo.cli._deletions import PRUNE, SHOP, create, delete, delete_namespace
-from tests.features.undo.cli._history import build, refer_to
+from tests.features.undo.cli._history import build, build_helm_revision, refer_to
 from tests.support.objects import KIRO
 
 
@@ -64,3 +64,34 @@ def test_scratch_object_and_job_that_its_controller_removed_are_not_missed(shop)
     assert shop.undo() == 0
     shop.delete(job, by="")
     assert shop.undo() == 0
+
+
+@pytest.mark.parametrize("by", ["erin", KIRO])
+def test_printed_command_restores_the_latest_copy(shop, by):
+    key = create(shop, "key")
+    shop.delete(key)
+    assert shop.undo() == 0
+    shop.update(key, "", data={"a": "bmV3"})
+    shop.delete(key, by)
+    if by == KIRO:
+        shop.undo()
+        shop.delete(key, by="")
+    assert shop.undo() == 1
+    assert (run_remedy(shop), shop.read(key)["data"]) == (0, {"a": "bmV3"})
+
+
+@pytest.mark.parametrize(
+    ("document", "status"),
+    [
+        (build_helm_revision(1, "superseded"), 0),
+        (build_helm_revision(1, "deployed"), 1),
+        (build("Job", "a", spec={"ttlSecondsAfterFinished": 0}), 0),
+        (build("Job", "a", spec={}, metadata={"annotations": {"helm.sh/hook": "test"}}), 0),
+        (build("Job", "a", spec={}), 1),
+    ],
+)
+def test_routine_clean_up_is_no_second_deletion(shop, document, status):
+    shop.delete(shop.create(document))
+    assert shop.undo() == 0
+    shop.delete(document, by="")
+    assert shop.undo() == status

@@ -86,9 +86,8 @@ def test_undone_change_is_not_undone_again_if_somebody_repeats_it(live, asked):
         UndoAction.REVERT,
         UndoAction.RESTORE,
     )
-    assert (
-        plan_undo_step(live, (build_object(1, a=1), asked), undone=True).action
-        is UndoAction.NOTHING
+    assert plan_undo_step(live, (build_object(1, a=1), asked), undone=True).action is (
+        UndoAction.NOTHING if live else UndoAction.STAYS
     )
 
 

@@ -94,7 +94,7 @@ class StepCause(Enum):
     )
     GONE_AGAIN = (  # Its detail has the names of its changes.
         "it was deleted again after an earlier undo",
-        "If that was not intended, and `undo` lists no later deletion, restore the earlier copy with:",
+        "If that was not intended, restore its latest copy with:",
         Rerun.BY_NAME,
     )
     MAY_DELETE_DATA = (

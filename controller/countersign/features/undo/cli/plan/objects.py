@@ -14,6 +14,7 @@ from countersign.features.undo.cli.plan.compare import (
     is_regenerated,
     name_fields,
 )
+from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookkeeping
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -74,9 +75,13 @@ def plan_undo(
         document = get_document(found)
         stored = select_changes_persisted_by_api_server(group, document)
         if selected := [change for change in stored if change.selected]:
-            steps.append(
-                plan_undo_step(selected, document, created=created, replace=replace, exempt=exempt)
+            step = plan_undo_step(
+                selected, document, created=created, replace=replace, exempt=exempt
             )
+            if step.action is UndoAction.NOTHING and _is_deleted_again(selected, document):
+                why = StepCause.GONE_AGAIN.of(_name_latest_copy(stored))
+                step = step.skip(why, action=UndoAction.STAYS)
+            steps.append(step)
     return steps
 
 
@@ -116,9 +121,6 @@ def plan_undo_step(
         return step.skip(StepCause.MALFORMED.of())
     if step.action is not UndoAction.NOTHING:
         return step
-    if _is_deleted_again(changes, live):
-        names = [change.entry.name for change in changes]
-        return step.skip(StepCause.GONE_AGAIN.of(names), action=UndoAction.STAYS)
     managers = get_list(live, "metadata", "managedFields")
     if any(get_string(each, "manager") == UNDO_FIELD_MANAGER for each in managers):
         return step.take(UndoAction.FINISH)
@@ -136,10 +138,27 @@ def _is_deleted_again(changes: Sequence[RecordedChange], live: JsonObject) -> bo
     if (live and not is_terminating(live)) or not any(change.undone for change in changes):
         return False
     again = plan_undo_step([change._replace(undone=False) for change in changes], live)
-    is_renamed = again.place.qualified_resource in RECREATED_BY_CONTROLLERS
-    if is_renamed and is_regenerated(again.place, again.wanted):
-        return False  # Its controller routinely replaces it under a new name.
-    return again.action in (UndoAction.RESTORE, UndoAction.CANNOT)
+    is_missing = again.action in (UndoAction.RESTORE, UndoAction.CANNOT)
+    return is_missing and not _is_routinely_removed(again.place, again.wanted)
+
+
+def _is_routinely_removed(place: ObjectLocation, copy: JsonObject) -> bool:
+    """Whether it is an old Helm revision, a Job that is cleaned up, or the like of a ReplicaSet."""
+    if parse_revision_name(place)[1]:
+        return get_string(copy, "metadata", "labels", "status") == "superseded"
+    return place.qualified_resource in RECREATED_BY_CONTROLLERS and (
+        is_regenerated(place, copy)
+        or get_hook_deletion_policy(copy) is not None
+        or "ttlSecondsAfterFinished" in get_mapping(copy, "spec")
+    )
+
+
+def _name_latest_copy(changes: Sequence[RecordedChange]) -> list[str]:
+    """Names the latest deletion, whoever made it, and the selected changes of the same object."""
+    deletions = [change for change in changes if change.entry.operation == DELETE]
+    latest = (deletions or changes)[-1]
+    same = [change for change in changes if change.entry.uid == latest.entry.uid]
+    return [change.entry.name for change in same if change.selected or change is latest]
 
 
 def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep:
