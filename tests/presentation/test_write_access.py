@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 from datetime import timedelta
 from html import unescape
 from unicodedata import normalize
@@ -140,6 +141,28 @@ def test_access_that_ended_with_its_reviewers_key_stays_on_record(access):
         assert document["status"]["outcome"] == outcome
         assert document["status"]["message"].count("It ended") == 1
         assert all(story in text for text in access.present(document))
+
+
+def test_second_approval_of_a_request_keeps_the_first_on_record(access):
+    access.story.update_spec("reviewers", "bob", keys=[])
+    access.read(5 * HOUR)  # The operator was down.
+    access.story.sign(access.name, "carol")
+    access.read()
+    message = access.expire()["status"]["message"]
+    assert re.findall(r"(bob|carol|\d\d:00)", message) == [
+        "bob",
+        "12:00",
+        "13:00",
+        "carol",
+        "17:00",
+        "18:00",
+    ]
+
+
+def test_shortening_use_within_does_not_backdate_the_end(access):
+    access.read(40 * MINUTE)
+    access.story.update_spec("protectedenvironments", "production", approvals={"useWithin": "5m"})
+    assert "ran out at 2026-11-22 12:40:00" in access.read()["status"]["message"]
 
 
 @pytest.mark.parametrize("end", [Access.withdraw, Access.reject])

@@ -264,5 +264,6 @@ def parse_access_notes(pending_message: str) -> str:
 
 
 def parse_lost_quorum(message: str) -> str:
-    sentences, end, _ = message.partition(LOST_QUORUM)
-    return sentences + end if end else ""
+    """The sentences about each time that the access has lost its quorum, or ""."""
+    sentences, end, _ = message.rpartition(LOST_QUORUM)
+    return sentences + end

@@ -41,6 +41,7 @@ from countersign.decision.votes import (
 from countersign.kube.durations import render_duration
 from countersign.kube.times import format_time
 
+MAX_ACCESS: Final = timedelta(hours=1)
 MAX_APPROVALS: Final = 1000
 """Only this many Approvals of one request, the earliest ones, can count towards its quorum.
 
@@ -445,7 +446,7 @@ def _compute_use_within(
             return min(each.use_within for each in accounts)
     shortest = min((tally.rules.use_within for tally in tallies), default=timedelta(hours=1))
     if target.is_access:
-        return min(shortest, timedelta(hours=1))
+        return min(shortest, MAX_ACCESS)
     return shortest
 
 
@@ -457,7 +458,7 @@ def _describe_shorter_access(
     use_within = _compute_use_within(request, snapshot, tally.environments)
     if request.expires_at < now + use_within:
         return f"only until this request expires at {format_time(request.expires_at)}"
-    if use_within < timedelta(hours=1):
+    if use_within < MAX_ACCESS:
         return f"for only {render_duration(use_within)}"
     return ""
 

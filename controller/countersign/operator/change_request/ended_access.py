@@ -5,8 +5,8 @@ from datetime import datetime
 
 from countersign.api import sentences
 from countersign.api.outcomes import Outcome
-from countersign.api.types import ChangeRequest
-from countersign.decision.quorum import RequestState
+from countersign.api.types import Approval, ChangeRequest
+from countersign.decision.quorum import MAX_ACCESS, RequestState
 from countersign.kube.document import JsonObject
 from countersign.kube.times import format_time
 from countersign.operator.change_request.status import (
@@ -28,40 +28,45 @@ def describe_ended_access(
 
     An end without a time of its own, such as a withdrawal, gets the time at which we see it.
     """
-    if not request.target.is_write_access or outcome.outcome is Outcome.APPROVED:
+    if not request.target.is_write_access:
         return outcome
-    tally = state.tally
-    if tally.quorum_at is None or tally.usable_until is None:
-        earlier = _describe_lost_quorum(request, stored_status, now)
-        return replace(outcome, message=f"{earlier} {outcome.message}".lstrip())
-
-    rejection = tally.rejection
-    ended_at = now
-    if rejection and rejection.meta.created:
-        ended_at = rejection.meta.created
-    at = format_time(min(ended_at, tally.usable_until))
-    if rejection and ended_at < tally.usable_until:
-        comment = quote_comment(rejection.comment) or "no comment"
-        end = f"{rejection.reviewer} ended it at {at}: {comment}"
-    elif request.withdrawn_by:
-        end = f"{request.withdrawn_by} ended it at {at}."
-    elif ended_at >= tally.usable_until:
-        end = f"Its time ran out at {at}."
-    else:
-        end = f"It ended at {at}. {outcome.message}"
-    approvers = tuple(vote.reviewer for vote in tally.votes if vote.at <= tally.quorum_at)
-    granted = describe_granted_access(request, approvers)
-    return replace(outcome, message=f"{granted} at {format_time(tally.quorum_at)}. {end}")
-
-
-def _describe_lost_quorum(request: ChangeRequest, stored_status: JsonObject, now: datetime) -> str:
-    """Describes access that ended with its quorum, as when a key was removed; otherwise "".
-
-    The request is then pending again, and only its stored status shows that it was ever approved.
-    """
     before = parse_change_request_view({"status": stored_status})
-    if before.outcome != Outcome.APPROVED:
-        return sentences.parse_lost_quorum(before.message)
-    granted = describe_granted_access(request, tuple(before.approvers))
-    approved_at = before.settled_at or now
-    return f"{granted} at {format_time(approved_at)}. It ended at {format_time(now)}, {sentences.LOST_QUORUM}"
+    was_open = before.outcome == Outcome.APPROVED
+    # A request that loses its quorum, as with a reviewer's key, is pending again. Only its message
+    # then shows that it was ever approved, so that part is kept.
+    earlier = sentences.parse_lost_quorum(before.message)
+    message = outcome.message
+    approved_at = state.tally.quorum_at
+    if approved_at is None and was_open:
+        approved_at = before.settled_at or now
+        ended_at = min(now, approved_at + MAX_ACCESS)
+        granted = describe_granted_access(request, tuple(before.approvers))
+        message = f"{granted} at {format_time(approved_at)}. It ended at {format_time(ended_at)}, {sentences.LOST_QUORUM} {message}"
+    elif approved_at and outcome.outcome is not Outcome.APPROVED:
+        deadline = state.tally.usable_until or now
+        if was_open and format_time(deadline) not in before.message:
+            # `useWithin` has just been shortened, so the access was open beyond its new end.
+            deadline = max(deadline, min(now, approved_at + MAX_ACCESS))
+        approvers = tuple(vote.reviewer for vote in state.tally.votes if vote.at <= approved_at)
+        end = _describe_end(outcome, request, state.tally.rejection, deadline, now)
+        message = (
+            f"{describe_granted_access(request, approvers)} at {format_time(approved_at)}. {end}"
+        )
+    return replace(outcome, message=f"{earlier} {message}".lstrip())
+
+
+def _describe_end(
+    outcome: RequestOutcome,
+    request: ChangeRequest,
+    rejection: Approval | None,
+    deadline: datetime,
+    now: datetime,
+) -> str:
+    if rejection and (rejected_at := rejection.meta.created or now) < deadline:
+        comment = quote_comment(rejection.comment) or "no comment"
+        return f"{rejection.reviewer} ended it at {format_time(rejected_at)}: {comment}"
+    if request.withdrawn_by:
+        return f"{request.withdrawn_by} ended it at {format_time(min(now, deadline))}."
+    if now >= deadline:
+        return f"Its time ran out at {format_time(deadline)}."
+    return f"It ended at {format_time(now)}. {outcome.message}"
