@@ -90,7 +90,7 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
     pending, name the request, and say what to do.
     """
     message, name = (
-        denial.deny_pending_approval(build_denial_context(), REQUEST, STATE).message,
+        denial.deny_pending_approval(build_denial_context(), REQUEST, None).message,
         REQUEST.meta.name,
     )
     first, last = message.split("\n")
@@ -99,10 +99,15 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
         f"Give a reason if you can: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
     assert last == (
-        "It needs 2 approvals (1 of 2). It would also delete 2 PVCs. "
+        "It needs 2 approvals (0 of 2). It would also delete 2 PVCs. "
         f"Try no workaround. End this task, or retry after approval: kubectl countersign wait {name} -- COMMAND"
     )
     assert len(message) <= 500
+
+
+def test_denial_asks_for_no_reason_once_an_approval_has_frozen_it():
+    message = denial.deny_pending_approval(build_denial_context(), REQUEST, STATE).message
+    assert "on prod-eu-1.\nIt needs 2 approvals (1 of 2)." in message
 
 
 @pytest.mark.parametrize("who", [AGENT, HUMAN, MACHINE])

@@ -144,8 +144,11 @@ class _PendingDenial:
         name = self.request.meta.name
         needs = self._describe_needs() + self._in_place
         details = (needs, *self.advice.sentences, _format_wait_instruction(name))
+        reason = f" Give a reason if you can: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'"
+        if self.state and self.state.tally.votes:  # The first approval has frozen the reason.
+            reason = ""
         answer = self._build(
-            f"{self._opening} {report} {self.context.not_done_message}. Give a reason if you can: kubectl annotate {_RESOURCE} {name} {ANNOTATION_REASON}='WHY'",
+            f"{self._opening} {report} {self.context.not_done_message}.{reason}",
             " ".join(each for each in details if each),
         )
         # Long warnings are truncated (http/admission_review.py), so the command in this one has the

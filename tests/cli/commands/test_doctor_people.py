@@ -108,8 +108,8 @@ def test_doctor_prints_the_binding_that_a_sponsor_lacks_for_ending_access():
     assert added[1:] == ["set", "subject", "clusterrolebinding", "sponsor-kiro", f"--user={BOB}"]
     assert created[3:] == [
         "sponsor-old",
-        "--clusterrole=countersign-agent-requests",
         "--user=o'neil; ls",
+        "--clusterrole=countersign-agent-requests",
     ]
 
 

@@ -77,7 +77,7 @@ _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
     "GlassBroken": f"if this break-glass access was not authorized, remove spec.glass from ProtectedEnvironment default: {MANUAL}operations.md#countersignglassbroken",
     "WritesFail": f"exempt Countersign from the policy or quota named above, or repair its permissions with helm upgrade: {MANUAL}reference/decision-log.md#the-stored-log",
-    "ObjectsReadable": f"correct or delete these objects: {MANUAL}operations.md#an-object-cannot-be-read",
+    "ObjectsReadable": f"correct these objects, or upgrade Countersign if they have newer fields: {MANUAL}operations.md#an-object-cannot-be-read",
     "Held": _RETRY_REMEDY,
     "GroupsUnknown": f"check that neither its groups nor your cloud give it a permission that bypasses Countersign: {MANUAL}agents/ci.md#register-the-agent",
     "RightsOfPeople": f"start the agent with `kubectl countersign run`, which checks its credentials: {MANUAL}security/check-for-bypasses.md#what-the-operator-cannot-see",

@@ -1,6 +1,5 @@
 """The `doctor` checks of who can approve for each agent, and who can run it."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
@@ -19,6 +18,7 @@ from countersign.cli.agent_setup import build_sponsor_bindings
 from countersign.cli.commands.doctor_keys import check_expiring_keys
 from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
 from countersign.cli.kubectl import KubectlClient, fetch_username, list_if_allowed
+from countersign.cli.printed_commands import format_kubectl
 from countersign.cli.request_names import REVIEWERS
 from countersign.cli.sponsors import build_sponsor_patches
 from countersign.decision.identify import is_machine_username
@@ -108,14 +108,13 @@ def _check_sponsors_may_withdraw(
             reviewer = snapshot.reviewers.get(sponsor)
             usernames.update(reviewer.usernames if reviewer else [sponsor])
         for binding in build_sponsor_bindings(name, sorted(filter(needs_binding, usernames))):
-            target = f"clusterrolebinding {get_name(binding)}"
-            users = shlex.join(f"--user={subject['name']}" for subject in binding["subjects"])
-            if (get_name(binding), binding["roleRef"]["name"]) in existing:
-                commands.append(f"kubectl set subject {target} {users}")
+            role = binding["roleRef"]["name"]
+            words = ["clusterrolebinding", get_name(binding)]
+            words += [f"--user={subject['name']}" for subject in binding["subjects"]]
+            if (get_name(binding), role) in existing:
+                commands.append(format_kubectl("set", "subject", *words))
             else:
-                commands.append(
-                    f"kubectl create {target} --clusterrole={binding['roleRef']['name']} {users}"
-                )
+                commands.append(format_kubectl("create", *words, f"--clusterrole={role}"))
     if commands:
         yield Finding(
             FindingState.CHECK,
