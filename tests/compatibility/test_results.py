@@ -22,7 +22,7 @@ CORRECTED = {
     # 0.
     "wait for a name that returns": {"code": 0, "output": "sent\nsent\n"},
 }
-"""Corrections of a release's wrong results. Each has been announced in CHANGELOG.md."""
+"""Corrections of a release's wrong results."""
 _NOT_YET_OFFERED = frozenset(
     ("588f86bd", name)
     for name in (
@@ -66,6 +66,9 @@ def test_compatibility_script_gives_the_same_output_as_with_each_earlier_release
         wanted = CORRECTED.get(name, results[name])
         assert today["code"] == wanted["code"], commit
         now, then = (list(yaml.safe_load_all(each["output"])) for each in (today, wanted))
+        if name.startswith("add an agent") and "name: sponsor-" not in wanted["output"]:
+            # Sponsors now get one more binding, to withdraw their agent's requests.
+            now = [each for each in now if not each["metadata"]["name"].startswith("sponsor-")]
         if name == "add an agent":
             # It now ends with a ClusterRole and its binding, to watch the agent's namespaces.
             now = now[: len(then)]
