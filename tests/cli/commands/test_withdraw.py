@@ -118,7 +118,7 @@ def test_withdraw_only_warns_if_the_sponsor_cannot_lift_the_agents_deletion_bloc
     assert "could not be lifted earlier: denied by a policy" in capsys.readouterr().out
 
 
-def test_sponsor_who_may_not_even_read_is_told_the_role_that_withdraws(cluster, capsys):
+def test_denied_read_names_the_role_that_allows_withdrawing(cluster, capsys):
     def run_json(*words):
         if SHOP not in words:
             return FakeKubectl().run_json(*words)
