@@ -17,6 +17,8 @@ from tests.docs.pages import DocsPage
 # The width of the terminal in which the samples are taken.
 COLUMNS = "100"
 _ANSWERED = re.compile(r"(\[y/N\] |\b[Tt]ype [^:\n]*: )(\S+)$")
+# Helm's Kubernetes client logs this now and then.
+_HELM_NOISE = re.compile(r"(?m)^[IW]\d{4} .* reflector\.go:\d+\] .*watch ended with error.*\n")
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,7 @@ class SampleChecker:
     _outputs: list[tuple[Sample, list[str]]] = field(default_factory=list)
 
     def add(self, sample: Sample, output: str) -> None:
+        output = _HELM_NOISE.sub("", output)
         self._outputs.append((sample, [line.rstrip() for line in output.strip("\n").splitlines()]))
 
     def finish(self) -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from tests.docs.comparing import describe_difference
 from tests.docs.pages import DocsPage, load_page
-from tests.docs.samples import Sample, find_answers, replace_samples
+from tests.docs.samples import Sample, SampleChecker, find_answers, replace_samples
 
 
 @pytest.mark.parametrize(
@@ -36,6 +36,19 @@ def test_comparing_docs_with_real_output_reports_meaningful_differences(
     shown: str, printed: str
 ) -> None:
     assert "the command printed" in describe_difference(shown.splitlines(), printed.splitlines())
+
+
+def test_helms_line_about_an_ended_watch_is_not_compared(monkeypatch) -> None:
+    monkeypatch.delenv("REFRESH_SAMPLES", raising=False)
+    noise = 'I0101 08:00:00.000000   77 reflector.go:664] "Warning: watch ended with error" err="x"'
+    sample = Sample(1, ("NAME: countersign",))
+    checker = SampleChecker(load_page("README.md"))
+    checker.add(sample, f"{noise}\nNAME: countersign\n")
+    checker.finish()
+
+    checker.add(sample, "Warning: watch ended with error\nNAME: countersign\n")
+    with pytest.raises(AssertionError, match="the command printed"):
+        checker.finish()
 
 
 def test_answers_to_prompts_are_read_from_the_console_example_in_the_docs() -> None:
