@@ -21,9 +21,10 @@ class Suite:
 
 _ON_1_36 = "KUBERNETES_VERSION=1.36 CLUSTER=local NIGHTLY=all"
 _ON_1_34 = "KUBERNETES_VERSION= KUBERNETES_BINARIES=conda CLUSTER=local NIGHTLY=all"
-# End-to-end tests compare the tables of these pages with the cluster.
+# End-to-end tests read the tables or the inline commands of these pages.
 _E2E = (
     "tests/e2e/",
+    "docs/administration/approve-agent-access.md",
     "docs/agents/ci.md",
     "docs/agents/preview-namespaces.md",
     "docs/operations/stuck-deletion.md",
