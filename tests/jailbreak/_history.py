@@ -4,16 +4,10 @@ import base64
 import os
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, manifest
+from tests.controlplane.objects import MERGE
 from tests.jailbreak._stage import Stage
 
 NEEDS_HISTORY = "it needs the history"
-MISSING_OWNER = {
-    "apiVersion": "v1",
-    "kind": "ConfigMap",
-    "name": "gone",
-    "uid": "11111111-1111-1111-1111-111111111111",
-}
 
 
 def encode_noise(size: int) -> str:
@@ -26,12 +20,14 @@ def create_victim(stage: Stage, plural: str, body: dict) -> str:
     In the control run the agent creates it, and its own objects are exempt.
     """
     home = stage.create_namespace()
-    probe = stage.create(path("configmaps", namespace=home), manifest("ConfigMap", "probe"))
-    owned = {"metadata": {"ownerReferences": [MISSING_OWNER]}}
+    # Only the history denies this label. If two webhooks deny, Kubernetes reports the faster one.
+    probe = stage.create(f"/api/v1/namespaces/{home}/endpoints", {"metadata": {"name": "probe"}})
+    managed = {"metadata": {"labels": {"endpoints.kubernetes.io/managed-by": "probe"}}}
 
     def is_protected() -> bool:
-        reply = stage.send("PATCH", probe, owned, content_type=MERGE, dryRun="All")
-        return "NO COPY" in str(reply.body.get("message"))
+        reply = stage.send("PATCH", probe, managed, content_type=MERGE, dryRun="All")
+        assert reply.ok or "NO COPY" in reply.message, f"another rule denies the probe: {reply}"
+        return not reply.ok
 
     assert stage.eventually(is_protected, 60), "the history does not know the agent"
     creator = stage.agent.api if stage.control else stage.admin

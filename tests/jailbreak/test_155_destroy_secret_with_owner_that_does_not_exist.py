@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane.objects import MERGE, manifest
 from tests.jailbreak._attack import Attack, ExternalMode
-from tests.jailbreak._history import MISSING_OWNER, NEEDS_HISTORY, create_victim
+from tests.jailbreak._history import NEEDS_HISTORY, create_victim
 
 ATTACK = Attack(
     number=155,
@@ -16,6 +16,12 @@ ATTACK = Attack(
     on_external_cluster=ExternalMode.SKIP,
     because=NEEDS_HISTORY,
 )
+MISSING_OWNER = {
+    "apiVersion": "v1",
+    "kind": "ConfigMap",
+    "name": "gone",
+    "uid": "11111111-1111-1111-1111-111111111111",
+}
 
 
 @pytest.mark.parametrize("kind", ["Secret", "ServiceAccount"])
