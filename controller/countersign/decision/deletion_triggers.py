@@ -35,7 +35,7 @@ _MAX_CONSEQUENCES: Final = 3
 
 def find_triggers(request: Request, table: Iterable[DeletionTrigger]) -> list[DeletionTrigger]:
     """The rows for which the update adds a value that deletes, or takes away one that spares."""
-    return [row for row in table if _is_triggered(row, request.old_object, request.object)]
+    return [row for row in table if is_triggered(row, request.old_object, request.object)]
 
 
 def drop_unknown_applications(
@@ -92,7 +92,7 @@ def _list_values(row: DeletionTrigger, document: JsonObject | None) -> set[str]:
     return {item.removeprefix(prefix) for item in items if item.startswith(prefix)}
 
 
-def _is_triggered(row: DeletionTrigger, old: JsonObject | None, new: JsonObject | None) -> bool:
+def is_triggered(row: DeletionTrigger, old: JsonObject | None, new: JsonObject | None) -> bool:
     before = _list_values(row, old)
     after = _list_values(row, new)
     if before == after:

@@ -5,7 +5,7 @@ Canonical JSON has sorted keys, no spaces, ASCII only, and numbers as received
 """
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from json.encoder import encode_basestring_ascii
 from typing import Any, Final, Self, TypeAlias
@@ -164,6 +164,17 @@ def require_contents(resource: str, document: JsonObject) -> JsonObject:
 
 def get_owner_uids(document: JsonObject | None) -> set[str]:
     return {get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")}
+
+
+def trace_owners(dependents: Iterable[JsonObject], by_uid: Mapping[str, JsonObject]) -> set[str]:
+    """Returns the UIDs of their owners, and of those owners' owners as far as `by_uid` has them."""
+    owners: set[str] = set()
+    waiting = list(dependents)
+    while waiting:
+        uids = get_owner_uids(waiting.pop()) - owners
+        owners |= uids
+        waiting += [by_uid[uid] for uid in uids if uid in by_uid]
+    return owners
 
 
 def is_terminating(document: JsonObject | None) -> bool:

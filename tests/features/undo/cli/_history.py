@@ -64,6 +64,7 @@ _APIS = {
     "DaemonSet": "apps/v1",
     "KafkaTopic": "kafka.strimzi.io/v1",
     "Ledger": "example.com/v1",
+    "HelmChart": "source.toolkit.fluxcd.io/v1",
     "Kafka": "kafka.strimzi.io/v1",
 }
 

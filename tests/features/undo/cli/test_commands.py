@@ -56,6 +56,25 @@ def test_missing_permission_names_the_command_for_somebody_else(shop, run, line)
     assert str(caught.value).endswith(line.removesuffix(" --yes"))
 
 
+@pytest.mark.parametrize(
+    "answer",
+    [
+        "--allow kafkatopic/orders",
+        "--allow=shop/orders",
+        "--allow KafkaTopic shop/orders",
+        "--allow 'KafkaTopic shop/orders' --allow kafkatopics.kafka.strimzi.io/orders",
+    ],
+)
+def test_allow_answers_but_is_not_repeated_for_somebody_else(shop, run, answer):
+    topic = shop.create(build("KafkaTopic", "orders", spec={"days": 1}))
+    change = shop.update(topic, spec={"days": 9})
+    shop.errors["get", f"{STORE}/configmaps"] = FORBIDDEN
+    with pytest.raises(CountersignError, match=f"countersign undo {change}$"):
+        run(f"undo {answer} {change} --yes")
+    shop.errors.clear()
+    assert (run(f"undo {answer} {change} --yes")[0], shop.read(topic)["spec"]) == (0, {"days": 1})
+
+
 @pytest.mark.parametrize("line", ["discard", "discard shop --all", "discard shop --secret shop/db"])
 def test_discard_takes_exactly_one_target(run, line):
     with pytest.raises(SystemExit):
@@ -151,7 +170,7 @@ def test_help_groups_the_flags_that_can_lose_data(capsys):
         undo.undo_command(["--help"])
     group = capsys.readouterr().out.partition("flags that can lose data:")[2].partition("\n\n")[0]
     flags = [word for word in group.split() if word.startswith("--")]
-    assert flags == ["--accept-loss", "--finish-deletions"]
+    assert flags == ["--accept-loss", "--allow", "--finish-deletions"]
 
 
 def test_denied_command_is_repeated_for_an_administrator_without_impersonation(shop):

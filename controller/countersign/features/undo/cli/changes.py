@@ -19,10 +19,12 @@ from countersign.features.undo.cli.history_health import (
     read_history_write_error,
 )
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
+from countersign.features.undo.cli.plan.losses import add_questions
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoStep, name_objects
 from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.features.undo.cli.read.cascades import name_requester
+from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
@@ -161,9 +163,13 @@ def show_changes(
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
 
+    steps = add_questions(LiveOwnership(cluster), steps, reader.store.exempt_finalizers)
+    with_question = {step.place for step in steps if step.question}
     rows = []
     for change, state in assessed:
         verdict = _SHOWN_VERDICTS[state].format(lost=change.why_lost)
+        if state is UndoState.POSSIBLE and change.entry.place in with_question:
+            verdict = "with consent: a controller may delete data"
         rows.append((change, verdict))
     _warn_of_history_problems(terminal, reader, history)
     if rows and history_filter.names:

@@ -25,17 +25,21 @@ class UndoOptions(NamedTuple):
     accept_loss: bool = False
     finish_deletions: bool = False
     without: Sequence[str] = ()
+    allow: Sequence[str] = ()
     all_deletions: bool = False
     wait: timedelta | None = None
     """How long to wait until the workloads are ready, or None for not at all."""
     short_names: Mapping[str, Container[str]] = MappingProxyType({})
-    """The resources that the cluster's short names mean. They are read only for `--except`."""
+    """The resources that the cluster's short names mean. Only `is_named_by` needs them."""
 
     def is_excepted(self, place: ObjectLocation) -> bool:
         return any(self.is_named_by(name, place) for name in self.without)
 
+    def is_allowed(self, place: ObjectLocation) -> bool:
+        return any(self.is_named_by(name, place) for name in self.allow)
+
     def is_named_by(self, name: str, place: ObjectLocation) -> bool:
-        """Whether a value of `--except` means the object. It may be as the plan prints it."""
+        """Whether a value of `--except` or `--allow` means the object, perhaps as it is printed."""
         kind, _, rest = name.partition("/")
         is_short = place.qualified_resource in self.short_names.get(kind.lower(), ())
         return is_name_of_object(name, place) or (is_short and rest == place.name)

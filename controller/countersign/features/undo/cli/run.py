@@ -205,7 +205,7 @@ def _open_context(
         for record in list_records_named(records, wanted.qualify(wanted.names[0])):
             if record.scope:
                 store = HistoryStore(record.own_namespace)
-    if options.without:
+    if options.without or options.allow:
         options = options._replace(short_names=ServedKinds(cluster).map_short_names())
     return Context(cluster, terminal, options, now, HistoryReader(cluster, store), records)
 

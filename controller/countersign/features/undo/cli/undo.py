@@ -94,6 +94,13 @@ def _build_parser() -> argparse.ArgumentParser:
         help="overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
     )
     dangerous.add_argument(
+        "--allow",
+        action="append",
+        default=[],
+        metavar="KIND/NAME",
+        help="answer yes to the question about this object, named as the plan prints it or as KIND/NAME; its controller may then delete data (repeatable)",
+    )
+    dangerous.add_argument(
         "--finish-deletions",
         action="store_true",
         help="restore an operator even if its custom resources are terminating; it then deletes them, and their data",
@@ -107,7 +114,7 @@ def undo_command(arguments: Sequence[str]) -> int:
     cluster = build_kubectl(options, retry=True)
     terminal = Terminal()
     now = SystemClock().now()
-    command = shlex.join(["undo", *(each for each in arguments if each not in _ANSWERS)])
+    command = shlex.join(["undo", *_drop_answers(arguments)])
     with (
         cluster.share_login(),
         terminal.show_progress(),
@@ -132,6 +139,18 @@ def undo_command(arguments: Sequence[str]) -> int:
         return undo_changes(cluster, terminal, choice, now, UndoOptions(**flags))
 
 
+def _drop_answers(arguments: Sequence[str]) -> list[str]:
+    """Whoever runs a printed command must be asked again."""
+    words = list(arguments)
+    while "--allow" in words[:-1]:
+        start = words.index("--allow")
+        value = words[start + 1]
+        del words[start : start + 2]
+        if words[start:] and is_one_name(value, words[start]):
+            del words[start]
+    return [word for word in words if word not in _ANSWERS and not word.startswith("--allow=")]
+
+
 def _parse_arguments(
     parser: argparse.ArgumentParser,
     arguments: Sequence[str],
@@ -141,13 +160,15 @@ def _parse_arguments(
 
     - `--dry-run=client` and `--dry-run=server`, as in kubectl, mean `--dry-run`.
     - In `--except Secret shop/login`, the two words are one value, unless they `are_two_names`.
+      Likewise with `--allow`.
     - `--wait=10m` sets the timeout. To argparse, `--wait` has no value, because it would otherwise
       take the NAME in `undo --wait NAME` for one.
     """
     words: list[str] = []
     timeout = None
     for word in arguments:
-        may_continue_value = words[-2:-1] == ["--except"] and is_one_name(words[-1], word)
+        follows_name = words[-2:-1] in (["--except"], ["--allow"])
+        may_continue_value = follows_name and is_one_name(words[-1], word)
         follows_wait = words[-1:] == ["--wait"]
         if word in ("--dry-run=client", "--dry-run=server"):
             words.append("--dry-run")

@@ -37,10 +37,12 @@ from countersign.features.undo.cli.apply.requests import (
 from countersign.features.undo.cli.apply.services import describe_other_values, is_load_balancer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
+from countersign.features.undo.cli.plan.losses import add_questions, spare_owners_of_data
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
+from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.live import get_object_or_empty, try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Present, is_server_error
 from countersign.features.undo.history.entry import (
@@ -231,6 +233,7 @@ class Writer:
         Somebody else has written the object first, or a retried request was stored after all. The
         new step is applied only if it has the same action, or is a REPLACE or a FINISH. Otherwise
         nothing is written, and reading the object back judges the result (verify/steps.py).
+        It fails if it raises a question that the user has not answered.
         """
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
@@ -245,7 +248,13 @@ class Writer:
         again = plan_undo_step(
             step.changes, live, created=created, replace=replace, exempt=self._exempt
         )
-        if again.action in (step.action, UndoAction.REPLACE, UndoAction.FINISH):
+        ownership = LiveOwnership(self._cluster)
+        [again] = spare_owners_of_data(ownership, [again], self._exempt)
+        [again] = add_questions(ownership, [again], self._exempt)
+        is_answered = again.question == step.question or self._options.is_allowed(step.place)
+        if again.question and not is_answered:
+            self.fail(step, again.question)
+        elif again.action in (step.action, UndoAction.REPLACE, UndoAction.FINISH):
             for each in self._save([again]):
                 self._apply_step(each, attempts)
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 from enum import StrEnum
 from typing import Final
 
+from countersign.features.undo.cli.plan.losses import stands_for_data
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_recreation, plan_revert
 from countersign.features.undo.cli.plan.rewind import Rewind, list_unreverted_fields
@@ -14,7 +15,6 @@ from countersign.features.undo.history.evidence import (
     RecordedChange,
     select_changes_persisted_by_api_server,
 )
-from countersign.features.undo.history.kinds import DATA_HOLDING_KINDS
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import get_uid
 
@@ -86,10 +86,7 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
 def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
     if change.entry.uid != get_uid(step.live):
         return UndoState.GONE
-    if (
-        step.place.qualified_resource in DATA_HOLDING_KINDS
-        or StepCause.NEW_WITH_DATA in step.causes
-    ):
+    if stands_for_data(step.place, {}, ()) or StepCause.NEW_WITH_DATA in step.causes:
         return UndoState.MAY_HOLD_DATA
     return UndoState.NEEDS_CREATED
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from countersign.features.undo.cli.read.claims import get_volume_name, list_ordinals
+from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.fields import (
     LAST_APPLIED_ANNOTATION,
@@ -13,14 +13,7 @@ from countersign.features.undo.history.fields import (
 )
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.history.manifests import build_restore_manifest
-from countersign.kube.document import (
-    Json,
-    JsonObject,
-    get_list,
-    get_mapping,
-    get_owner_uids,
-    get_string,
-)
+from countersign.kube.document import Json, JsonObject, get_list, get_mapping
 
 RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
 _ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort")
@@ -73,20 +66,3 @@ def is_regenerated(place: ObjectLocation, document: JsonObject) -> bool:
     owners = get_list(document, "metadata", "ownerReferences")
     has_controller = any(owner.get("controller") for owner in owners)
     return has_controller and place.qualified_resource not in ("secrets", CLAIMS)
-
-
-def could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
-    """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
-    policy = ("spec", "persistentVolumeReclaimPolicy")
-    frees_disk = get_string(wanted, *policy) == "Delete" and get_string(live, *policy) != "Delete"
-    gains_owner = not get_owner_uids(wanted) <= get_owner_uids(live)
-    return frees_disk or gains_owner or drops_claims(wanted, live)
-
-
-def drops_claims(wanted: JsonObject, live: JsonObject) -> bool:
-    """Whether a StatefulSet would lose pods, and delete their PVCs."""
-    if get_string(wanted, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
-        return False
-    staying = list_ordinals(wanted)
-    running = list_ordinals(live)
-    return bool(running) and (running[0] not in staying or running[-1] not in staying)

@@ -10,7 +10,7 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
 from countersign.cli.confirmation import require_confirmation
-from countersign.cli.printed_commands import format_command
+from countersign.cli.printed_commands import format_command, format_kubectl
 from countersign.cli.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.consent_facts import describe_privileged_steps
@@ -45,7 +45,42 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
         )
         require_confirmation(context.terminal, question, "--yes")
     plan = _confirm_privileged_steps(context, plan, privileged)
-    return _confirm_namespaces(context, _confirm_possible_operators(context, plan))
+    plan = _confirm_namespaces(context, _confirm_possible_operators(context, plan))
+    return _confirm_single_objects(context, plan)
+
+
+def _confirm_single_objects(context: Context, plan: Plan) -> Plan:
+    """Asks each step's own question, unless `--allow` names its object."""
+    declined = {}
+    for step in plan.steps:
+        if not (step.writes and step.question) or context.options.is_allowed(step.place):
+            continue
+        name = plan.names.describe(step.place)
+        if not _ask_about_object(context, step, name, step.question.describe(plan.names)):
+            declined[step.place] = step.question
+    why = StepCause.UPGRADE_DECLINED.of(list(map(plan.names.describe, declined)))
+    return plan._replace(steps=skip_with_whole_upgrades(plan.steps, declined, why))
+
+
+def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) -> bool:
+    terminal = context.terminal
+    place = step.place
+    terminal.print_line(style_yellow(sanitize_line(f"{name} needs your consent, because {harm}.")))
+    changes = [change.entry.name for change in step.changes]
+    if len(changes) > _MAX_LISTED:
+        changes = [name]
+    terminal.print_line(f"  Old values:  {format_command('changes', *changes)}")
+    if step.live:
+        scope = ["-n", place.namespace] if place.namespace else []
+        target = f"{place.qualified_resource}/{place.name}"
+        terminal.print_line(f"  Live values: {format_kubectl('get', target, *scope, '-o', 'yaml')}")
+    if context.options.dry_run:
+        return False
+    try:
+        require_confirmation(terminal, f"{step.action.value.capitalize()} it anyway?", "--allow")
+    except CountersignError:
+        return False
+    return True
 
 
 def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:

@@ -1,7 +1,6 @@
 """A plan while objects are still joining it (joins.py). The functions raise CountersignError."""
 
 from collections.abc import Mapping, Sequence
-from functools import cache, partial
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -13,11 +12,11 @@ from countersign.features.undo.cli.plan.helm import (
     select_new_revisions,
     skip_reinstalled_releases,
 )
+from countersign.features.undo.cli.plan.losses import spare_owners_of_data
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.outside_index import OutsideIndex
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.plan.volumes import explain_danger_to_claims
-from countersign.features.undo.cli.read.dependents import find_owners_of_claims
+from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable
@@ -57,14 +56,7 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
     new_revisions = {step.release: step for step in select_new_revisions(steps)}
     for release, revision in new_revisions.items():
         steps = adjust_steps_for_release(steps, release, _list_revisions(cluster, revision))
-    steps = skip_reinstalled_releases(steps)
-    find_owners = cache(partial(find_owners_of_claims, cluster))
-    for index, step in enumerate(steps):
-        if step.action is not UndoAction.DELETE:
-            continue
-        if danger := explain_danger_to_claims(step.live, find_owners(step.place.namespace)):
-            steps[index] = step.skip(danger, action=UndoAction.STAYS)
-    return steps
+    return spare_owners_of_data(LiveOwnership(cluster), skip_reinstalled_releases(steps), exempt)
 
 
 def plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:

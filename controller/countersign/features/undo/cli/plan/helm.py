@@ -310,18 +310,20 @@ def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
 
 
 def skip_with_whole_upgrades(
-    steps: Sequence[UndoStep], obstacles: Mapping[ObjectLocation, StepNote]
+    steps: Sequence[UndoStep],
+    obstacles: Mapping[ObjectLocation, StepNote],
+    why: StepNote | None = None,
 ) -> list[UndoStep]:
     """Skip these objects, and the Helm upgrades that they are part of.
 
-    So no upgrade is reverted only in part.
+    So no upgrade is reverted only in part. `why` is the obstacle of an upgrade's other objects.
     """
     reverted = {revision.release for revision in select_reverted_upgrades(steps)}
     releases = reverted & {each.release for each in steps if each.place in obstacles}
     steps = [
         step.skip(obstacles[step.place]) if step.place in obstacles else step for step in steps
     ]
-    return _skip_writes_to_releases(steps, releases, StepCause.UPGRADE_SKIPPED.of())
+    return _skip_writes_to_releases(steps, releases, why or StepCause.UPGRADE_SKIPPED.of())
 
 
 def _skip_release(steps: Sequence[UndoStep], release: str, *reasons: StepNote) -> list[UndoStep]:

@@ -24,6 +24,9 @@ class Rerun(Enum):
     INTO_EXISTING = auto()
     REPLACE = auto()
     BY_NAME = auto()
+    """It selects only the changes that the note's first detail names."""
+    EXCEPT = auto()
+    """It skips the objects that the note's first detail names."""
     WAIT = auto()
 
 
@@ -78,6 +81,22 @@ class StepCause(Enum):
         "undo cannot read which PVCs would be deleted with it",
         "Delete it yourself if you are sure.",
     )
+    OWNS_DATA = "it owns an object that may hold data", "Delete it yourself if you are sure."
+    MAY_OWN_DATA = (
+        "undo cannot list what would be deleted with it: {}",
+        "Delete it yourself if you are sure.",
+    )
+    # Questions about one object
+    MAY_LOSE_DATA = (
+        "a controller may delete data if it gets its old values: {}",
+        "Compare the values, and back up the data. To be asked (a script needs --allow KIND/NAME), run in a terminal:",
+        Rerun.SAME,
+    )
+    OLDER_THAN_DELETED = (
+        "a controller may delete data if it returns with older values than it last had: {1}",
+        "To get the older values, a script needs --allow KIND/NAME. To restore it as it was deleted, run:",
+        Rerun.BY_NAME,
+    )
     # Conflicts
     CHANGED_SINCE = (
         "some of its fields have other values by now, and are not reverted: {}",
@@ -92,7 +111,7 @@ class StepCause(Enum):
         "it was not found, and the selected changes do not include its deletion",
         "If `changes` lists no deletion either, recreate it from your own manifests.",
     )
-    GONE_AGAIN = (  # Its detail has the names of its changes.
+    GONE_AGAIN = (
         "it was deleted again after an earlier undo",
         "If that was not intended, restore its latest copy with:",
         Rerun.BY_NAME,
@@ -167,6 +186,11 @@ class StepCause(Enum):
         "Ask the release's owner to check that the new installation has the old values.",
     )
     UPGRADE_SKIPPED = "another object of its Helm upgrade is skipped"
+    UPGRADE_DECLINED = (
+        "you have not confirmed another object of its Helm upgrade",
+        "To revert the rest of the upgrade, run:",
+        Rerun.EXCEPT,
+    )
     # Volumes
     VOLUME_GONE = (
         "its PersistentVolume no longer exists: {}",

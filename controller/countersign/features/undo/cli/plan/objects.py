@@ -9,12 +9,15 @@ from typing import Final
 from countersign.features.undo.cli.plan.compare import (
     RESTARTED_AT,
     compare_with_recreated,
-    could_revert_delete_data,
-    drops_claims,
     is_regenerated,
     name_fields,
 )
 from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
+from countersign.features.undo.cli.plan.losses import (
+    could_revert_delete_data,
+    drops_claims,
+    stands_for_data,
+)
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookkeeping
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -244,11 +247,7 @@ def _plan_removal(step: UndoStep, exempt: Sequence[str], *, created: bool) -> Un
     It is deleted only with `created`, and only if it stands for no data and nobody else has
     changed it. If it stays although `created` asked to delete it, the reason is an obstacle.
     """
-    from countersign.api.finalizers import list_protecting_finalizers  # noqa: PLC0415  # Imported lazily for a fast start
-    from countersign.api.types import GroupResource  # noqa: PLC0415  # Likewise
-
-    kind = GroupResource(step.place.group, step.place.resource)
-    if str(kind) in DATA_HOLDING_KINDS or list_protecting_finalizers(kind, step.live, exempt):
+    if stands_for_data(step.place, step.live, exempt):
         why = StepCause.NEW_WITH_DATA
     elif not created:
         why = StepCause.NEW

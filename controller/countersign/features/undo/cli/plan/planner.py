@@ -10,11 +10,13 @@ from countersign.features.undo.cli.plan.default_classes import leave_default_to_
 from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
 from countersign.features.undo.cli.plan.joins import join_objects
+from countersign.features.undo.cli.plan.losses import add_questions
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
 from countersign.features.undo.cli.plan.step import UndoStep, name_objects
 from countersign.features.undo.cli.plan.unreadable import skip_dependents_of_failed_reads
 from countersign.features.undo.cli.plan.volumes import refuse_replacements_that_lose_claims
+from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -69,6 +71,8 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     steps = skip_dependents_of_failed_reads(steps)
     steps, blockers = hold_back_operators(context, draft, steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
+    exempt = context.reader.store.exempt_finalizers
+    steps = add_questions(LiveOwnership(context.cluster), steps, exempt)
     records = selection.records
     if selection.kind is not SelectionKind.DELETION:
         records = _select_undone_records(records, steps)
@@ -97,15 +101,13 @@ def _list_known(draft: Draft) -> frozenset[ObjectLocation]:
 
 def _leave_out(draft: Draft, options: UndoOptions) -> list[UndoStep]:
     known = _list_known(draft)
-    excepted = set()
-    for name in options.without:
-        matching = {place for place in known if options.is_named_by(name, place)}
-        if not matching:
-            raise CountersignError(
-                f"--except {name!a} matches none of the selected objects, so nothing was changed. Correct the name: the plan without --except lists the objects."
-            )
-        excepted |= matching
-    return [step for step in draft.steps if step.place not in excepted]
+    for flag, names in (("--except", options.without), ("--allow", options.allow)):
+        for name in names:
+            if not any(options.is_named_by(name, place) for place in known):
+                raise CountersignError(
+                    f"{flag} {name!a} matches none of the selected objects, so nothing was changed. Correct the name: the plan without {flag} lists the objects."
+                )
+    return [step for step in draft.steps if not options.is_excepted(step.place)]
 
 
 def _select_undone_records(

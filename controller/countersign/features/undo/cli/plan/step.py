@@ -18,7 +18,7 @@ from countersign.features.undo.cli.read.presence import Unreadable, is_server_er
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import JsonObject, get_uid
+from countersign.kube.document import JsonObject, get_mapping, get_uid
 
 
 class UndoAction(Enum):
@@ -99,6 +99,8 @@ class UndoStep(NamedTuple):
     """
     unreadable: Unreadable | None = None
     """It is set if the live object cannot be read. Such a step never writes."""
+    question: StepNote | None = None
+    """The harm that writing the object may do. Without consent to it, it becomes the obstacle."""
 
     @property
     def has_read_failed(self) -> bool:
@@ -116,6 +118,12 @@ class UndoStep(NamedTuple):
         if self.unreadable:  # Nothing shows which of its deletions were stored.
             deletions = [change for change in self.changes if change.entry.operation == DELETE]
         return {get_uid(self.wanted), *(change.entry.uid for change in deletions)} - {""}
+
+    @property
+    def deleted_copy(self) -> JsonObject:
+        """The object as it was last deleted. Unlike `wanted`, a second run has it too."""
+        changes = self.deletions or self.changes
+        return get_mapping(changes[-1].body, "object") if changes else {}
 
     @property
     def is_claim(self) -> bool:

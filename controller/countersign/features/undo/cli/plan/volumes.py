@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.plan.losses import deletes_its_claims
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import (
@@ -141,20 +142,6 @@ def _was_in_use_at(volume: JsonObject, time: datetime) -> bool:
     return created - _CLOCK_SKEW <= time <= released + _CLOCK_SKEW
 
 
-def explain_danger_to_claims(live: JsonObject, owners: set[str] | None) -> StepNote | None:
-    """None if deleting the object deletes no PVC. `owners` are those of the namespace's PVCs."""
-    if owners is None:
-        return StepCause.MAY_OWN_CLAIMS.of()
-    if _deletes_its_claims(live) or get_uid(live) in owners:
-        return StepCause.OWNS_CLAIMS.of()
-    return None
-
-
-def _deletes_its_claims(live: JsonObject) -> bool:
-    policy = get_string(live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
-    return policy == "Delete"
-
-
 def list_replaced_with_claims(steps: Sequence[UndoStep]) -> list[UndoStep]:
     """The workloads that use the PVCs which `--replace` replaces, and then those PVCs."""
     claims = [step for step in steps if step.is_claim and step.action is UndoAction.REPLACE]
@@ -196,7 +183,7 @@ def find_claims_lost_by_replacing(
         owners = find_owners_of_claims(cluster, namespace, ignored=retained)
         if owners is None:
             return step, StepCause.MAY_OWN_CLAIMS.of()
-        if not (_deletes_its_claims(step.live) or get_uid(step.live) in owners):
+        if not (deletes_its_claims(step.live) or get_uid(step.live) in owners):
             continue
         lost = []
         for claim in list_all_pages(

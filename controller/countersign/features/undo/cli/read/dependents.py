@@ -1,7 +1,7 @@
 """Finds what the garbage collector would delete with an object."""
 
 from collections.abc import Collection, Sequence
-from functools import partial
+from functools import cache, partial
 
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
@@ -17,6 +17,14 @@ from countersign.kube.document import (
     get_string,
     get_uid,
 )
+
+
+class LiveOwnership:
+    """Implements `Ownership` (plan/losses.py). It reads the PVCs of each namespace once."""
+
+    def __init__(self, cluster: KubectlClient) -> None:
+        self.find_owners_of_claims = cache(partial(find_owners_of_claims, cluster))
+        self.read_dependents = partial(read_dependents, cluster)
 
 
 def read_owner(cluster: KubectlClient, namespace: str, reference: JsonObject) -> JsonObject:

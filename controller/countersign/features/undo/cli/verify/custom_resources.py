@@ -17,7 +17,7 @@ from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
-from countersign.kube.document import JsonObject, get_mapping, get_owner_uids
+from countersign.kube.document import trace_owners
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
@@ -33,7 +33,7 @@ def find_data_left_to_controllers(
     names_by_failure: dict[bool, list[str]] = defaultdict(list)
     exempt = context.reader.store.exempt_finalizers
     for step in plan.steps:
-        if not list_protecting_finalizers(_get_kind(step), _get_copy(step), exempt):
+        if not list_protecting_finalizers(_get_kind(step), step.deleted_copy, exempt):
             continue
         name = plan.names.describe(step.place)
         is_failure = owners.isdisjoint(step.old_uids) and _is_target(step, wanted, context.records)
@@ -57,11 +57,6 @@ def _get_kind(step: UndoStep) -> GroupResource:
     return GroupResource(step.place.group, step.place.resource)
 
 
-def _get_copy(step: UndoStep) -> JsonObject:
-    """The object as it was deleted. Unlike `wanted`, a second run of the command has it too."""
-    return get_mapping(step.deletions[-1].body, "object") if step.deletions else {}
-
-
 def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
     kind = _get_kind(step)
     if not may_have_operator(kind) or kind in GITOPS_KINDS:
@@ -77,7 +72,7 @@ def _returns(step: UndoStep) -> bool:
 
 
 def _is_disk(step: UndoStep) -> bool:
-    return step.is_claim and bool(get_volume_name(_get_copy(step)))
+    return step.is_claim and bool(get_volume_name(step.deleted_copy))
 
 
 def _is_target(step: UndoStep, wanted: HistoryFilter, records: Sequence[DeletionRecord]) -> bool:
@@ -92,17 +87,12 @@ def _find_owners_of_workloads_and_disks(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
 ) -> set[str]:
     """The UIDs of their direct and indirect owners, and of the targets that retained the disks."""
-    volumes = {get_volume_name(_get_copy(step)) for step in steps if _is_disk(step)}
+    volumes = {get_volume_name(step.deleted_copy) for step in steps if _is_disk(step)}
     owners = {record.target_uid for record in records if volumes & set(record.volume_names)}
-    by_uid = {uid: step for step in steps for uid in step.old_uids}
-    pending = [
-        step
+    by_uid = {uid: step.deleted_copy for step in steps for uid in step.old_uids}
+    dependents = [
+        step.deleted_copy
         for step in steps
         if _is_disk(step) or step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ())
     ]
-    while pending:
-        for uid in set(get_owner_uids(_get_copy(pending.pop()))) - owners:
-            owners.add(uid)
-            if uid in by_uid:
-                pending.append(by_uid[uid])
-    return owners
+    return owners | trace_owners(dependents, by_uid)

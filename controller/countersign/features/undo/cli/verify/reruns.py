@@ -26,10 +26,12 @@ def format_rerun(
     options = context.options
     words = _list_selection(wanted, options, plan)
     excepted = list(options.without)
+    findings = [finding for finding in verdict.findings if finding.rerun is rerun]
+    names = dict.fromkeys(name for finding in findings for name in finding.arguments)
     if rerun is Rerun.BY_NAME:
-        notes = [note for step in plan.steps for note in step.obstacles]
-        words = [name for note in notes if note.cause.rerun is rerun for name in note.details[0]]
-        return format_command("undo", *words)
+        return format_command("undo", *names)
+    if rerun is Rerun.EXCEPT:
+        excepted += names
     if rerun is Rerun.REPLACE and not options.replace:
         spared = _list_spared(plan, verdict)
         conflicts = _name_conflicts(context.records, plan, verdict, spared)

@@ -13,7 +13,7 @@ from countersign.features.undo.cli.plan.autoscalers import (
     is_autoscaled,
 )
 from countersign.features.undo.cli.plan.compare import compare_with_recreated
-from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
+from countersign.features.undo.cli.plan.notes import Rerun, StepCause, describe_notes
 from countersign.features.undo.cli.plan.objects import changes_pod_security, plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -72,7 +72,9 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
         if not step.obstacles:
             continue
         cause, _, detail = describe_notes(step.obstacles, names).partition(": ")
-        advice = max(reversed(step.obstacles), key=lambda note: bool(note.cause.remedy)).cause
+        obstacle = max(reversed(step.obstacles), key=lambda note: bool(note.cause.remedy))
+        advice = obstacle.cause
+        has_arguments = advice.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
         is_denied = advice is StepCause.PODS_DENIED
         if is_denied and any(changes_pod_security(other, step) for other in skipped):
             advice = StepCause.WITH_NAMESPACE  # It has no remedy, since the namespace's is enough.
@@ -85,6 +87,7 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
             rerun=advice.rerun,
             place=step.place,
             detail=detail,
+            arguments=tuple(obstacle.details[0]) if has_arguments else (),
         )
 
 

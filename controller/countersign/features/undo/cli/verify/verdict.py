@@ -77,6 +77,8 @@ class UndoFinding(NamedTuple):
     """The object of a step. Its `description` is then the cause, which other steps may share."""
     detail: str = ""
     """What is particular to that step."""
+    arguments: tuple[str, ...] = ()
+    """The names that `Rerun.BY_NAME` and `Rerun.EXCEPT` put into the command."""
 
     @property
     def is_next(self) -> bool:

@@ -1,0 +1,203 @@
+"""The one rule against losing data through the writes of `undo` itself.
+
+The history saves a manifest, but not the database or the topic that it stands for. So `undo` does
+not delete an object that stands for data, and gives it older contents only after a question about
+that object (consent.py). No answer allows an update after which Kubernetes itself deletes data.
+
+`--replace` retains a PVC's volume before it deletes the PVC, and has its own checks (volumes.py).
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from typing import Final, Protocol
+
+from countersign.api.deletion_triggers import DELETION_TRIGGERS
+from countersign.features.undo.cli.plan.compare import RESTARTED_AT, name_fields
+from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.rewind import is_bookkeeping
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import list_ordinals
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.fields import diff_fields
+from countersign.features.undo.history.kinds import CLAIMS, is_custom_resource_group
+from countersign.features.undo.history.manifests import build_restore_manifest
+from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_owner_uids,
+    get_string,
+    get_uid,
+    is_terminating,
+    trace_owners,
+)
+from countersign.kube.errors import CountersignError
+
+# Deleting a source prunes nothing, but giving it an older revision does.
+_FLUX_SOURCES: Final = "source.toolkit.fluxcd.io"
+# No controller derives their data from their manifests, so only their deletion loses any.
+_PASSIVE_KINDS: Final = ("namespaces", CLAIMS)
+_RECONCILE_REQUESTS: Final = (
+    RESTARTED_AT,
+    "argocd.argoproj.io/refresh",
+    "reconcile.fluxcd.io/requestedAt",
+)
+
+
+class Ownership(Protocol):
+    def find_owners_of_claims(self, namespace: str, /) -> set[str] | None:
+        """The UIDs of the PVCs' direct and indirect owners, or None if one cannot be read."""
+
+    def read_dependents(
+        self, owners: Sequence[JsonObject], /
+    ) -> Mapping[ObjectLocation, JsonObject]:
+        """What these objects own, directly or not. Raises CountersignError."""
+
+
+def stands_for_data(place: ObjectLocation, document: JsonObject, exempt: Collection[str]) -> bool:
+    """Whether its kind or a finalizer says so. `exempt` is the Helm value `exemptFinalizers`."""
+    from countersign.api.finalizers import list_protecting_finalizers  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.api.protected_kinds import DATA_KINDS  # noqa: PLC0415  # Likewise
+    from countersign.api.types import GroupResource  # noqa: PLC0415  # Likewise
+
+    kind = GroupResource(place.group, place.resource)
+    # A terminating object counts too: its deletion policy still decides what happens to the data.
+    alive = {"metadata": {"finalizers": get_list(document, "metadata", "finalizers")}}
+    return kind in DATA_KINDS or bool(list_protecting_finalizers(kind, alive, exempt))
+
+
+def spare_owners_of_data(
+    cluster: Ownership, steps: Sequence[UndoStep], exempt: Collection[str]
+) -> list[UndoStep]:
+    """Skips each deletion that would, or might, take along an object that stands for data."""
+    doomed = [step for step in steps if step.action is UndoAction.DELETE]
+    # This search lists every kind, on which a Helm revert of built-in kinds must not depend.
+    custom = [step for step in doomed if is_custom_resource_group(step.place.group)]
+    dangers = _find_owners_of_data(cluster, custom, exempt) if custom else {}
+    for step in doomed:
+        if danger := _explain_danger_to_claims(cluster, step):
+            dangers[step.place] = danger
+    return [
+        step.skip(dangers[step.place], action=UndoAction.STAYS) if step.place in dangers else step
+        for step in steps
+    ]
+
+
+def _find_owners_of_data(
+    cluster: Ownership, steps: Sequence[UndoStep], exempt: Collection[str]
+) -> dict[ObjectLocation, StepNote]:
+    try:
+        owned = cluster.read_dependents([step.live for step in steps])
+    except CountersignError as error:
+        return {step.place: StepCause.MAY_OWN_DATA.of(str(error)) for step in steps}
+    data = [owned[place] for place in owned if stands_for_data(place, owned[place], exempt)]
+    owners = trace_owners(data, {get_uid(document): document for document in owned.values()})
+    return {step.place: StepCause.OWNS_DATA.of() for step in steps if get_uid(step.live) in owners}
+
+
+def _explain_danger_to_claims(cluster: Ownership, step: UndoStep) -> StepNote | None:
+    """None if the live object owns no PVC."""
+    owners = cluster.find_owners_of_claims(step.place.namespace)
+    if owners is None:
+        return StepCause.MAY_OWN_CLAIMS.of()
+    if deletes_its_claims(step.live) or get_uid(step.live) in owners:
+        return StepCause.OWNS_CLAIMS.of()
+    return None
+
+
+def deletes_its_claims(live: JsonObject) -> bool:
+    policy = get_string(live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+    return policy == "Delete"
+
+
+def add_questions(
+    cluster: Ownership, steps: Sequence[UndoStep], exempt: Collection[str]
+) -> list[UndoStep]:
+    """Sets the `question` of each step that gives older contents to an object with data."""
+    copies = {get_uid(step.deleted_copy): step.deleted_copy for step in steps}
+    former_owners = trace_owners([step.deleted_copy for step in steps if step.is_claim], copies)
+
+    def has_data(step: UndoStep) -> bool:
+        versions = (step.live, step.wanted, step.deleted_copy)
+        if any(stands_for_data(step.place, version, exempt) for version in versions):
+            return True
+        if not is_custom_resource_group(step.place.group):
+            return False
+        if step.place.group == _FLUX_SOURCES or step.old_uids & former_owners:
+            return True
+        return bool(_explain_danger_to_claims(cluster, step))
+
+    def add_question(step: UndoStep) -> UndoStep:
+        try:
+            fields = [field for field in _diff_with_latest(step) if _may_cause_loss(step, field)]
+            if not (fields and has_data(step)):
+                return step
+        except MALFORMED_DATA_ERRORS:
+            return step.skip(StepCause.MALFORMED.of())
+        names = name_fields(fields)
+        if step.action is UndoAction.RESTORE:
+            deletion = step.deletions[-1].entry.name
+            return step._replace(question=StepCause.OLDER_THAN_DELETED.of([deletion], names))
+        return step._replace(question=StepCause.MAY_LOSE_DATA.of(names))
+
+    return list(map(add_question, steps))
+
+
+def _diff_with_latest(step: UndoStep) -> Sequence[JsonObject]:
+    """Compares what the step writes with the live object, or else with the one that was deleted.
+
+    The data of a deleted object may have outlived it.
+    """
+    if step.action is UndoAction.REVERT:
+        return diff_fields(step.wanted, step.live)
+    versions = {UndoAction.REPLACE: step.live, UndoAction.RESTORE: step.deleted_copy}
+    latest = versions.get(step.action)
+    if not latest or latest == step.wanted or step.place.qualified_resource in _PASSIVE_KINDS:
+        return []
+    build = partial(build_restore_manifest, step.place)
+    return diff_fields(build(step.wanted), build(latest))
+
+
+def _may_cause_loss(step: UndoStep, field: JsonObject) -> bool:
+    """Helm relabels every object at each upgrade. Annotations often hold a deletion policy."""
+    is_passive = step.place.qualified_resource in _PASSIVE_KINDS
+    match field["path"]:
+        case [*_, "metadata", member, key] if member == "labels" or is_passive:
+            return _triggers_deletion(member, key, field)
+        case [*_, "metadata", "annotations", key]:
+            return not (is_bookkeeping(field) or key in _RECONCILE_REQUESTS)
+        case ["spec", *_, "containers" | "initContainers", {}, "image"]:
+            return stands_for_data(step.place, {}, ())  # Its kind alone says so.
+        case ["metadata", "finalizers"] if is_terminating(step.live):
+            return True
+        case _:
+            return not is_passive
+
+
+def _triggers_deletion(member: str, key: str, field: JsonObject) -> bool:
+    """Whether a tool may delete the object once this label or annotation has its old value."""
+    rows = [row for row in DELETION_TRIGGERS if (row.member, row.key) == (member, key)]
+    if not rows:
+        return False
+    from countersign.decision.deletion_triggers import is_triggered  # noqa: PLC0415  # Imported lazily for a fast start
+
+    live = {"metadata": {member: {key: field.get("new")}}}
+    wanted = {"metadata": {member: {key: field.get("old")}}}
+    return any(is_triggered(row, live, wanted) for row in rows)
+
+
+def could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
+    policy = ("spec", "persistentVolumeReclaimPolicy")
+    frees_disk = get_string(wanted, *policy) == "Delete" and get_string(live, *policy) != "Delete"
+    gains_owner = not get_owner_uids(wanted) <= get_owner_uids(live)
+    return frees_disk or gains_owner or drops_claims(wanted, live)
+
+
+def drops_claims(wanted: JsonObject, live: JsonObject) -> bool:
+    """Whether a StatefulSet would lose pods, and delete their PVCs."""
+    if get_string(wanted, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
+        return False
+    staying = list_ordinals(wanted)
+    running = list_ordinals(live)
+    return bool(running) and (running[0] not in staying or running[-1] not in staying)

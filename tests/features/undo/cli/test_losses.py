@@ -1,0 +1,186 @@
+"""`undo` deletes no object that stands for data, and asks before it gives one older contents."""
+
+import json
+import re
+import shlex
+
+import pytest
+
+from countersign.kube.errors import CountersignError
+from tests.features.undo.cli._databases import build_claim, owned_by, retain
+from tests.features.undo.cli._deletions import SHOP, delete
+from tests.features.undo.cli._helm import FIRST, chart, install, set_status
+from tests.features.undo.cli._history import FORBIDDEN, TIMEOUT, build, build_helm_revision
+from tests.support.objects import KIRO
+
+FINALIZED = {"finalizers": ["example.com/delete-instance"]}
+TERMINATING = {"deletionTimestamp": "2026-11-22T12:00:00Z"}
+OLD = {"shards": 1}
+NEW = {"shards": 2}
+QUESTION = "needs your consent"
+EVERY_OTHER_ANSWER = {"accept_loss": True, "privileged": True, "finish_deletions": True}
+
+
+def grow(shop, kind="KafkaTopic", name="orders", **metadata):
+    made = shop.create(build(kind, name, metadata=metadata, spec=OLD))
+    shop.update(made, spec=NEW)
+    return made
+
+
+def list_commands(shop):
+    return [shlex.split(line) for line in re.findall(r"(?m)^  .*countersign undo (.*)", shop.shown)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "metadata"),
+    [
+        ("KafkaTopic", {}),
+        ("Application", {}),
+        ("HelmChart", {}),
+        ("Ledger", FINALIZED),
+        ("Ledger", FINALIZED | TERMINATING),
+    ],
+)
+def test_only_allow_answers_for_a_script_and_the_rest_is_undone(shop, kind, metadata):
+    database = grow(shop, kind, **metadata)
+    settings = shop.add_deleted_configmap()
+    assert shop.undo(dry_run=True, **EVERY_OTHER_ANSWER) == 1
+    assert shop.undo(**EVERY_OTHER_ANSWER) == 1
+    assert (shop.read(database)["spec"], bool(shop.read(settings))) == (NEW, True)
+    for _ in range(2):
+        assert shop.undo(allow=[f"{kind}/orders"], privileged=True) == 0
+    assert shop.read(database)["spec"] == OLD
+
+
+def test_each_object_has_its_own_question_with_its_fields_and_commands(shop):
+    first = grow(shop, name="first")
+    second = grow(shop, name="second")
+    assert shop.undo(answers=["y", "y", "n"]) == 1
+    assert [shop.read(topic)["spec"] for topic in (first, second)] == [NEW, OLD]
+    plan, _, question = shop.shown.split("[y/N]")[:3]
+    assert "a controller may delete data" in plan
+    assert "old values: spec.shards." in question
+    assert "kubectl get kafkatopics.kafka.strimzi.io/first -n shop -o yaml" in question
+    assert "-  shards: 1" in shop.changes(re.search(r"changes (change-\w+)", question)[1])
+
+
+def test_misspelt_allow_changes_nothing(shop):
+    grow(shop)
+    shop.add_deleted_configmap()
+    with pytest.raises(CountersignError, match="--allow 'topic/order' matches none"):
+        shop.undo(allow=["topic/order"])
+    assert not shop.calls
+
+
+def test_changes_announces_the_question_and_keeps_its_values_for_scripts(shop, capsys):
+    grow(shop)
+    assert "with consent" in shop.changes()
+    shop.changes(output_format="json")
+    [change] = json.loads(capsys.readouterr().out)["changes"]
+    assert (change["undo"], change["undoState"]) == ("yes", "Possible")
+
+
+@pytest.mark.parametrize(
+    ("member", "key", "old", "new", "asks"),
+    [
+        ("annotations", "janitor/expires", "2020-01-01", None, True),
+        ("annotations", "janitor/ttl", "1h", "9d", True),
+        ("annotations", "helm.sh/resource-policy", None, "keep", True),
+        ("labels", "kustomize.toolkit.fluxcd.io/prune", None, "disabled", True),
+        ("annotations", "janitor/ttl", None, "1h", False),
+        ("annotations", "helm.sh/resource-policy", "keep", None, False),
+        ("annotations", "example.com/contact", "alice", "bob", False),
+        ("labels", "team", "a", "b", False),
+    ],
+)
+@pytest.mark.parametrize("document", [SHOP, build_claim()], ids=["namespace", "PVC"])
+def test_only_deletion_triggers_count_on(shop, document, member, key, old, new, asks):
+    shop.create(build_claim())
+    shop.update(document, "", metadata={member: {key: old} if old else {}})
+    shop.update(document, metadata={member: {key: new} if new else {}})
+    assert (shop.undo(), QUESTION in shop.shown) == (int(asks), asks)
+    assert shop.read(document)["metadata"].get(member, {}).get(key) == (new if asks else old)
+
+
+def test_finalizer_that_holds_a_deleted_pvc_is_not_removed_unasked(shop):
+    claim = shop.create(build_claim())
+    shop.update(claim, metadata=FINALIZED)
+    shop.update(claim, "", metadata=TERMINATING)
+    assert (shop.undo(privileged=True), QUESTION in shop.shown, shop.calls) == (1, True, [])
+
+
+def test_unreadable_pvcs_make_any_custom_resource_a_question_but_no_deployment(shop):
+    documents = [grow(shop, kind) for kind in ("Ledger", "Deployment")]
+    shop.errors["get", "persistentvolumeclaims"] = FORBIDDEN
+    assert shop.undo() == 1
+    assert [shop.read(document)["spec"] for document in documents] == [NEW, OLD]
+
+
+def test_declined_helm_upgrade_prints_the_command_for_its_rest(shop):
+    install(shop)
+    topic = shop.create(chart("KafkaTopic", "orders", spec=OLD))
+    shop.create(build_helm_revision(2, "pending-upgrade"), KIRO)
+    shop.update(FIRST, data={"tag": "2"})
+    shop.update(topic, spec=NEW)
+    set_status(shop, 1, "superseded")
+    set_status(shop, 2, "deployed")
+    assert (shop.undo(), shop.calls) == (1, [])
+    *words, name = list_commands(shop)[-1]
+    assert words == ["--by", "kiro", "--except"]
+    assert shop.undo(without=[name]) == 0
+    assert (shop.read(FIRST)["data"], shop.read(topic)["spec"]) == ({"tag": "1"}, NEW)
+
+
+@pytest.mark.parametrize("owns_claim", [False, True])
+def test_declined_older_version_prints_the_command_for_the_deleted_one(shop, owns_claim):
+    database = grow(shop, "Ledger" if owns_claim else "KafkaTopic")
+    shop.delete(database)
+    if owns_claim:
+        retain(shop, **owned_by(database))
+    assert (shop.undo(), shop.read(database)) == (1, {})
+    [names] = list_commands(shop)
+    shop.undo(*names)
+    assert (QUESTION in shop.shown, shop.read(database)["spec"]) == (False, NEW)
+    if not owns_claim:
+        assert (shop.undo(), shop.read(database)["spec"]) == (1, NEW)
+
+
+def test_replacement_asks_about_an_annotation_that_only_the_newer_object_has(shop):
+    delete(shop, shop.create(build("KafkaTopic", "orders", metadata={"labels": {"a": "b"}})))
+    shop.create(build("KafkaTopic", "orders", metadata={"annotations": {"policy": "retain"}}))
+    assert (shop.undo("shop/orders", replace=True), shop.calls) == (1, [])
+    assert "old values: metadata.annotations.policy" in shop.shown
+
+
+@pytest.mark.parametrize(("allow", "spec"), [([], NEW), (["shop/orders"], OLD)])
+def test_restore_does_not_become_a_replacement_after_the_questions(shop, allow, spec):
+    topic = shop.create(build("KafkaTopic", "orders", spec=OLD))
+    delete(shop, topic)
+    shop.meanwhile = lambda: shop.create(topic | {"spec": NEW})
+    shop.undo("shop/orders", replace=True, allow=allow)
+    assert (shop.read(topic)["spec"], "may delete data" in shop.shown) == (spec, not allow)
+
+
+def test_answer_outlasts_a_conflict_with_the_controller(shop):
+    topic = grow(shop)
+    shop.meanwhile = lambda: shop.update(topic, "", status={"ready": True})
+    assert (shop.undo(answers=["y", "y"]), shop.read(topic)["spec"]) == (0, OLD)
+
+
+def test_owner_that_gains_a_database_during_the_undo_stays(shop):
+    stack = shop.create(build("Ledger", "stack"), KIRO)
+
+    def reconcile():
+        shop.create(build("KafkaTopic", "orders", metadata=owned_by(stack)))
+        shop.update(stack, "", status={"ready": True})
+
+    shop.meanwhile = reconcile
+    assert (shop.undo(created=True), shop.calls) == (1, [])
+
+
+def test_failed_search_for_dependents_spares_only_custom_resources(shop):
+    shop.create(build("Ledger", "stack"), KIRO)
+    shop.create(build("ConfigMap", "settings"), KIRO)
+    shop.errors["get", "kafkatopics"] = TIMEOUT
+    assert shop.undo(created=True, allow=["ledger/stack"], **EVERY_OTHER_ANSWER) == 1
+    assert shop.calls == [("delete", "settings")]
