@@ -64,6 +64,9 @@ _APIS = {
     "DaemonSet": "apps/v1",
     "KafkaTopic": "kafka.strimzi.io/v1",
     "Ledger": "example.com/v1",
+    "ExternalSecret": "external-secrets.io/v1",
+    "Rollout": "argoproj.io/v1alpha1",
+    "SealedSecret": "bitnami.com/v1alpha1",
     "HelmChart": "source.toolkit.fluxcd.io/v1",
     "Kafka": "kafka.strimzi.io/v1",
 }

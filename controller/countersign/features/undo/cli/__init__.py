@@ -12,7 +12,7 @@ start with `run.py`, which lists its steps. Each step has a folder, and hands a 
 6. `report` prints the plan and the verdict.
 
 All steps share the `Context` in `context.py`. Without arguments, `undo` only prints the list that
-the folder `listing` builds.
+the folder `listing` builds. `add_ons.py` has what the steps must know about single operators.
 
 The other commands use parts of the same folders. `changes.py` plans an undo without applying it, to
 say whether each change can be undone. `discard.py` has the operator delete retained volumes, and

@@ -62,7 +62,10 @@ from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.evictions import find_evicted_users
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.coverage import find_missed_deletions
-from countersign.features.undo.cli.verify.custom_resources import find_data_left_to_controllers
+from countersign.features.undo.cli.verify.custom_resources import (
+    find_data_left_to_controllers,
+    list_warnings_of_steps,
+)
 from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
 from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
@@ -127,6 +130,7 @@ def undo_changes(
             return 0
     gaps = find_gaps(selection, plan.steps, context.records, evicted)
     gaps += find_data_left_to_controllers(context, wanted, plan)
+    gaps += list_warnings_of_steps(plan)
     gaps += unrecorded
     gaps += find_successors_without_copies(cluster, selection, plan)
     gaps += find_lost_objects_of_definitions(plan)

@@ -7,6 +7,7 @@ objects are recorded, so that the run can be continued or reversed. A second Ctr
 import os
 import signal
 import sys
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
@@ -14,7 +15,11 @@ from typing import Final
 from countersign.cli.interrupts import EXIT_INTERRUPTED, on_interrupt
 from countersign.features.undo.cli.apply.binding import delete_newer_claims, restore_claims
 from countersign.features.undo.cli.apply.journal import UndoJournal
-from countersign.features.undo.cli.apply.order import Stage, find_missing_prerequisite, find_stage
+from countersign.features.undo.cli.apply.order import (
+    Stage,
+    find_missing_prerequisite,
+    split_into_batches,
+)
 from countersign.features.undo.cli.apply.records import (
     request_volumes,
     revoke_approvals,
@@ -47,6 +52,7 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import get_mapping, get_uid
 from countersign.kube.errors import CountersignError
 
+_SECONDS_FOR_CONTROLLERS: Final = 5
 _STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctrl-C again.\n"
 
 
@@ -75,6 +81,9 @@ def apply_plan(
         finally:
             writer.report_unfinished_replacements()
             failed.update(writer.failed)
+    if writer.has_replaced_secret():  # Reading it back at once would miss its controller's answer.
+        context.terminal.set_progress("Checking that the replaced Secrets stay as they are ...")
+        time.sleep(_SECONDS_FOR_CONTROLLERS)
 
 
 def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Writer) -> None:
@@ -127,8 +136,8 @@ def _apply_stages(
 ) -> None:
     """Applies the steps stage by stage. Of several steps for one object, it applies the last."""
     steps = list({step.place: step for step in steps}.values())
-    for stage in Stage:
-        batch = [step for step in writer.drop_failed(steps) if find_stage(step) is stage]
+    for stage, planned in split_into_batches(steps):
+        batch = writer.drop_failed(planned)
         failed = list(writer.failed.values())
         failed_claims = [step for step in failed if step.is_claim]
         for step in batch:

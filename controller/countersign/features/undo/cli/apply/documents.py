@@ -1,9 +1,9 @@
 """Builds what the writer sends to the API server."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from countersign.api.names import LABEL_ASIDE
+from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.apply.field_managers import (
     get_field_manager_key,
     restore_field_managers,
@@ -25,13 +25,13 @@ from countersign.kube.document import (
     get_string_map,
 )
 
-# This annotation pauses Strimzi until the Kafka resource's status is restored. Otherwise Strimzi
-# would give the Kafka cluster a new ID.
-_STRIMZI_PAUSE: Final = "strimzi.io/pause-reconciliation"
-
 
 def is_created_paused(step: UndoStep) -> bool:
-    return step.place.group == "kafka.strimzi.io"
+    return any(row.waits_for_status for row in find_add_ons(step.place, step.wanted))
+
+
+def _list_temporary_annotations(step: UndoStep) -> list[str]:
+    return [row.annotation for row in find_add_ons(step.place, step.wanted) if row.annotation]
 
 
 def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
@@ -42,8 +42,8 @@ def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
         metadata.get("annotations", {}).pop(key, None)
     if owners:
         metadata["ownerReferences"] = owners
-    if is_created_paused(step):
-        metadata.setdefault("annotations", {})[_STRIMZI_PAUSE] = "true"
+    for key in _list_temporary_annotations(step):
+        metadata.setdefault("annotations", {})[key] = "true"
     return made
 
 
@@ -99,5 +99,8 @@ def hand_over(step: UndoStep, live: Json) -> None:
     # The API server ignores an empty list here. A list of one empty entry clears the managers.
     metadata["managedFields"] = others or [{}]
     metadata.get("labels", {}).pop(LABEL_ASIDE, None)
-    if _STRIMZI_PAUSE not in get_string_map(step.wanted, "metadata", "annotations"):
-        metadata.get("annotations", {}).pop(_STRIMZI_PAUSE, None)
+    original = get_string_map(step.wanted, "metadata", "annotations")
+    for key in _list_temporary_annotations(step):
+        metadata.get("annotations", {}).pop(key, None)
+        if key in original:
+            metadata.setdefault("annotations", {})[key] = original[key]

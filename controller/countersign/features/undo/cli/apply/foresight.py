@@ -7,7 +7,7 @@ The user gets the rest. The functions raise KubectlError.
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from countersign.features.undo.cli.apply.order import Stage, find_missing_prerequisite, find_stage
+from countersign.features.undo.cli.apply.order import find_missing_prerequisite, split_into_batches
 from countersign.features.undo.cli.apply.records import find_usable_approvals, locate_record
 from countersign.features.undo.cli.apply.writer import is_lost_unless_saved, overwrites
 from countersign.features.undo.cli.context import Context
@@ -181,11 +181,9 @@ def _skip_dependents(steps: Sequence[UndoStep]) -> list[UndoStep]:
     failed = {step.place: step for step in steps if step.action is UndoAction.CANNOT}
     if not failed:
         return list(steps)
-    for stage in Stage:
+    for _, batch in split_into_batches(step for step in steps if step.writes):
         earlier = list(failed.values())
-        for step in steps:
-            if not step.writes or find_stage(step) is not stage:
-                continue
+        for step in batch:
             if missing := find_missing_prerequisite(step, earlier):
                 failed[step.place] = step.skip(missing)
     return [failed.get(step.place, step) for step in steps]

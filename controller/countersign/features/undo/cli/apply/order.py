@@ -1,7 +1,11 @@
-"""The order in which objects are restored."""
+"""The order in which objects are restored.
 
-from collections.abc import Sequence
+What a controller would make anew returns before the object that sets that controller off.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
+from itertools import groupby
 from typing import Final
 
 from countersign.features.undo.cli.plan.callbacks import ADMISSION_GROUP, API_SERVICES
@@ -9,7 +13,7 @@ from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.history.kinds import DEFINITIONS, is_custom_resource_group
-from countersign.kube.document import get_string
+from countersign.kube.document import get_string, is_terminating
 
 _RESTRICTING_KINDS: Final = (
     "authorizationpolicies.security.istio.io",
@@ -25,8 +29,9 @@ class Stage(Enum):
     CLAIMS = auto()
     """PVCs come before the workloads and operators that would create them empty."""
     DELETIONS_AND_DEFINITIONS = auto()
+    SECRETS = auto()
+    """Their owners would otherwise generate new passwords, and Ingresses would get new keys."""
     CONFIGURATION = auto()
-    """Secrets come before their owners, which would otherwise generate new passwords."""
     GRANTS = auto()
     """Bindings need their roles, and tokens their ServiceAccounts."""
     POD_RESTRICTIONS = auto()
@@ -54,8 +59,22 @@ def find_stage(step: UndoStep) -> Stage:
         (Stage.WORKLOADS, place.group in ("apps", "batch") or kind == "replicationcontrollers"),
         (Stage.CUSTOM_RESOURCES, is_custom_resource_group(place.group)),
         (Stage.GRANTS, place.resource.endswith("rolebindings") or is_token),
+        (Stage.SECRETS, kind == "secrets"),
     ]
     return next((stage for stage, applies in rules if applies), Stage.CONFIGURATION)
+
+
+def split_into_batches(steps: Iterable[UndoStep]) -> Iterator[tuple[Stage, list[UndoStep]]]:
+    """Yields the steps that may be applied concurrently, in order.
+
+    Within a stage, parts come before their owners, the deepest first.
+    """
+
+    def rank(step: UndoStep) -> tuple[int, int]:
+        return find_stage(step).value, -len(step.part_of)
+
+    for (stage, _), batch in groupby(sorted(steps, key=rank), rank):
+        yield Stage(stage), list(batch)
 
 
 def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> StepNote | None:
@@ -65,8 +84,9 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
     2. A PVC that its object may use could not be restored, so its pods would lack their data.
     3. Something that restricts the pods in its namespace, such as a NetworkPolicy, is absent and
        could not be restored.
+    4. A part of its object, such as a composite's database, is absent and could not be restored.
 
-    Rules 2 and 3 apply only if the step creates a workload, or a custom resource, whose operator
+    Rules 2 to 4 apply only if the step creates a workload, or a custom resource, whose operator
     may start pods.
     """
     # 1.
@@ -89,6 +109,11 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
         is_absent_here = other.place.namespace == step.place.namespace and not other.live
         if is_absent_here and find_stage(other) is Stage.POD_RESTRICTIONS:
             return StepCause.UNRESTRICTED.of(other.place)
+    # 4.
+    uids = step.old_uids
+    for other in not_restored:
+        if other.part_of & uids and (not other.live or is_terminating(other.live)):
+            return StepCause.NO_PART.of(other.place)
     return None
 
 

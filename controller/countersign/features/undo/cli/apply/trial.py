@@ -14,7 +14,12 @@ from countersign.cli.kubectl import KubectlError, run_concurrently
 from countersign.features.undo.cli.apply.binding import check_other_claims
 from countersign.features.undo.cli.apply.documents import build_creation, build_update
 from countersign.features.undo.cli.apply.journal import UndoJournal
-from countersign.features.undo.cli.apply.order import Stage, find_missing_prerequisite, find_stage
+from countersign.features.undo.cli.apply.order import (
+    Stage,
+    find_missing_prerequisite,
+    find_stage,
+    split_into_batches,
+)
 from countersign.features.undo.cli.apply.owners import Owners
 from countersign.features.undo.cli.apply.pod_security import explain_denied_pods
 from countersign.features.undo.cli.apply.quotas import is_quota_denial
@@ -70,10 +75,10 @@ class _Trial:
         replaced = list_replaced_with_claims(self._plan.steps)
         self._try_replacement(replaced)
         done = {step.place for step in replaced}
-        for stage in Stage:
+        for _, planned in split_into_batches(self._list_writes()):
             batch = []
-            for step in self._list_writes():
-                if find_stage(step) is not stage or step.place in done:
+            for step in planned:
+                if step.place in done:
                     continue
                 if obstacle := self._find_obstacle(step):
                     self._refuse(step, obstacle)

@@ -156,6 +156,12 @@ class Writer:
         """The steps that create what was deleted for a replacement, and is still missing."""
         return self.drop_failed(self.replacements.missing.values())
 
+    def has_replaced_secret(self) -> bool:
+        return any(
+            step.action is UndoAction.REPLACE and step.place.qualified_resource == "secrets"
+            for step, _ in self._written.values()
+        )
+
     def report_unfinished_replacements(self) -> None:
         for place in sorted(self.replacements.missing):
             line = f"Deleted for its replacement, and not created again: {place.display_name}."

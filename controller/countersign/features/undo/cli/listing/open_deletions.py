@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.cascades import is_by_controller, is_housekeeping
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.hooks import find_finished_hooks
+from countersign.features.undo.cli.read.hooks import find_cleanups
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import is_alive
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -47,8 +47,8 @@ def select_unrestored(
     reader: HistoryReader, history: History, open_entries: dict[HistoryEntry, list[HistoryEntry]]
 ) -> list[HistoryEntry]:
     """Applies the rules of `list_open_roots` to these roots, each with its open deletions."""
-    for hook in find_finished_hooks(reader, history, list(open_entries)):
-        del open_entries[hook]
+    for cleanup in find_cleanups(reader, history, list(open_entries)):
+        del open_entries[cleanup]
     for revision in find_outdated_revisions(reader.cluster, open_entries):
         del open_entries[revision]
     live = try_reading_live_objects(reader.cluster, (root.place for root in open_entries))

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
+from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.fields import (
@@ -28,9 +29,21 @@ def compare_with_recreated(
     place: ObjectLocation, wanted: JsonObject, live: JsonObject
 ) -> list[Json]:
     """The fields that differ, except a restart, and the labels and annotations that were added."""
-    fields = diff_fields(_normalize(place, wanted), _normalize(place, live), omit_new_values=True)
+    expected = _normalize(place, wanted)
+    for row in find_add_ons(place, wanted):
+        if row.tolerated:
+            _adopt_value(expected, live, row.tolerated)
+    fields = diff_fields(expected, _normalize(place, live), omit_new_values=True)
     fields = [field for field in fields if field["path"][-1] != RESTARTED_AT]
     return [field for field in fields if "old" in field or field["path"][0] != "metadata"]
+
+
+def _adopt_value(expected: Json, live: JsonObject, path: Iterable[str]) -> None:
+    *parents, key = path
+    if value := get_mapping(live, *parents).get(key):
+        for parent in parents:
+            expected = expected.setdefault(parent, {})
+        expected[key] = value
 
 
 def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
@@ -63,6 +76,9 @@ def _drop_injected_fields(manifest: Json) -> None:
 
 def is_regenerated(place: ObjectLocation, document: JsonObject) -> bool:
     """A controller can regenerate the objects that it owns, but not a password or a volume."""
+    return has_controller(document) and place.qualified_resource not in ("secrets", CLAIMS)
+
+
+def has_controller(document: JsonObject) -> bool:
     owners = get_list(document, "metadata", "ownerReferences")
-    has_controller = any(owner.get("controller") for owner in owners)
-    return has_controller and place.qualified_resource not in ("secrets", CLAIMS)
+    return any(owner.get("controller") for owner in owners)

@@ -97,12 +97,30 @@ class StepCause(Enum):
         "To get the older values, a script needs --allow KIND/NAME. To restore it as it was deleted, run:",
         Rerun.BY_NAME,
     )
+    # Questions and warnings from add_ons.py
+    GENERATES_PASSWORD = (
+        "its controller would overwrite a generated password: {}",
+        "To keep the password, create the ExternalSecret yourself with spec.target.immutable: true. (To get a new one, a script needs --allow KIND/NAME.) Then run:",
+        Rerun.SAME,
+    )
+    PASSWORD_LOST = "its generated password is lost, because {} does not return"  # noqa: S105  # It is a message.
+    PROMOTES_ABORTED = (
+        "every replica would get the update that was aborted: {}",
+        "Create the Rollout yourself with its stable template, and skip it here with --except. To be asked instead (a script needs --allow KIND/NAME), run in a terminal:",
+        Rerun.SAME,
+    )
+    PROMOTES_UNFINISHED = "its update was not promoted yet, but every replica gets {}"
     # Conflicts
     CHANGED_SINCE = (
         "some of its fields have other values by now, and are not reverted: {}",
         "Check the current values of those fields yourself.",
     )
     NAME_TAKEN = "a newer object has its name: it differs in {}", _REPLACE, Rerun.REPLACE
+    NEWER_HAS_CONTROLLER = (
+        "it belongs to a controller",
+        "The newer password may be the working one, so try it first. Only if it fails, bring back the old one (the newer one is saved first):",
+        Rerun.REPLACE,
+    )
     CLUSTER_NAME_TAKEN = (
         "a newer object has its name: it differs in {}",
         "undo replaces no cluster-scoped object, so correct those fields yourself.",
@@ -275,6 +293,10 @@ class StepCause(Enum):
         Rerun.SAME,
     )
     NO_DATA = "it would start without the data of PVC {}"
+    NO_PART = (
+        "its controller would replace a missing part with a new, empty one: {}",
+        "Restore that part first. To go on without it, skip the part with --except.",
+    )
     UNRESTRICTED = "its pods would start without {}"
     UNFINISHED = "it exists, but its controller will not manage it yet: {}"
     # Reading back
@@ -288,6 +310,11 @@ class StepCause(Enum):
     MUTATED = (
         "it differs from its previous version after it was written",
         "If a controller or an admission webhook changes it, fix it there.",
+    )
+    CHANGED_AGAIN = (
+        "a controller has changed it again since it was replaced",
+        "Stop that controller, or remove its reason, such as cert-manager's latest CertificateRequest. Then run:",
+        Rerun.REPLACE,
     )
     STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
 

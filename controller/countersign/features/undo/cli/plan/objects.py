@@ -9,6 +9,7 @@ from typing import Final
 from countersign.features.undo.cli.plan.compare import (
     RESTARTED_AT,
     compare_with_recreated,
+    has_controller,
     is_regenerated,
     name_fields,
 )
@@ -297,7 +298,10 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
         return step.take(UndoAction.STAYS, StepCause.HOOK_RAN_AGAIN.of())
     if not _may_replace(step, rewind, replace=replace):
         cause = StepCause.NAME_TAKEN if step.place.namespace else StepCause.CLUSTER_NAME_TAKEN
-        return step.skip(cause.of(differences), action=UndoAction.DIFFERS)
+        obstacles = [cause.of(differences)]
+        if step.place.qualified_resource == "secrets" and has_controller(step.live):
+            obstacles.append(StepCause.NEWER_HAS_CONTROLLER.of())
+        return step.skip(*obstacles, action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):
         return step.skip(StepCause.MAY_DELETE_DATA.of(differences))
     return step.take(UndoAction.REPLACE, StepCause.FIELDS.of(differences))

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.plan.autoscalers import excuse_autoscaled_replicas
+from countersign.features.undo.cli.plan.controllers import check_add_ons, mark_parts
 from countersign.features.undo.cli.plan.default_classes import leave_default_to_successor
 from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
@@ -60,6 +61,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     if not (selection.changes or selection.records or selection.causes):
         return Plan((), (), (), selection.history)
     draft = join_objects(context, selection)
+    draft = draft._replace(steps=mark_parts(draft.steps))
     steps = _leave_out(draft, context.options)
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
@@ -73,6 +75,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
     exempt = context.reader.store.exempt_finalizers
     steps = add_questions(LiveOwnership(context.cluster), steps, exempt)
+    steps = check_add_ons(context.cluster, steps)
     records = selection.records
     if selection.kind is not SelectionKind.DELETION:
         records = _select_undone_records(records, steps)

@@ -101,6 +101,10 @@ class UndoStep(NamedTuple):
     """It is set if the live object cannot be read. Such a step never writes."""
     question: StepNote | None = None
     """The harm that writing the object may do. Without consent to it, it becomes the obstacle."""
+    warning: StepNote | None = None
+    """A harm that needs no consent."""
+    part_of: frozenset[str] = frozenset()
+    """The old UIDs of the direct and indirect owners that must not return without this object."""
 
     @property
     def has_read_failed(self) -> bool:

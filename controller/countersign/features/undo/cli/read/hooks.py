@@ -1,15 +1,33 @@
-"""Recognises the deletions with which Helm and Argo CD clean up after their hooks."""
+"""Recognises the deletions with which tools clean up, as Helm and Argo CD do after their hooks."""
 
 from collections.abc import Sequence
 
 from countersign.api.names import RBAC
+from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.manifests import get_hook_deletion_policy
-from countersign.kube.document import get_uid
+from countersign.kube.document import get_mapping, get_uid
+
+
+def find_cleanups(
+    reader: HistoryReader, history: History, deletions: Sequence[HistoryEntry]
+) -> set[HistoryEntry]:
+    """Returns the deletions of finished hooks and of temporary objects. Raises KubectlError."""
+
+    def list_labels(entry: HistoryEntry) -> set[str]:
+        return {row.temporary_label for row in find_add_ons(entry.place, {})} - {""}
+
+    cleanups = find_finished_hooks(reader, history, deletions)
+    candidates = [entry for entry in deletions if entry.owners and list_labels(entry)]
+    for change in reader.load_bodies(history, candidates):
+        labels = get_mapping(change.body, "object", "metadata", "labels")
+        if list_labels(change.entry).intersection(labels):
+            cleanups.add(change.entry)
+    return cleanups
 
 
 def find_finished_hooks(

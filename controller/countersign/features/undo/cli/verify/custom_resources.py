@@ -10,7 +10,7 @@ from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
 from countersign.api.protected_kinds import may_have_operator
 from countersign.api.types import GroupResource
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name
@@ -51,6 +51,14 @@ def find_data_left_to_controllers(
     if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
         description = "Warning: a disk returns as its operator left it, which may be empty."
         yield UndoFinding("", FindingCause.OPERATED_DISK, description, _REMEDY)
+
+
+def list_warnings_of_steps(plan: Plan) -> Iterator[UndoFinding]:
+    for step in plan.steps:
+        if step.warning and step.writes:
+            name = plan.names.describe(step.place)
+            description = f"Warning for {name}: {describe_notes([step.warning], plan.names)}."
+            yield UndoFinding(name, FindingCause.ADD_ON, description)
 
 
 def _get_kind(step: UndoStep) -> GroupResource:

@@ -26,7 +26,7 @@ from countersign.features.undo.cli.read.cascades import (
 )
 from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
-from countersign.features.undo.cli.read.hooks import find_finished_hooks
+from countersign.features.undo.cli.read.hooks import find_cleanups
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import is_deleted
 from countersign.features.undo.cli.read.records import DeletionRecord
@@ -164,11 +164,11 @@ def _may_be_missed(context: Context, entry: HistoryEntry) -> bool:
 def _select_absent(
     context: Context, plan: Plan, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns the deletions whose objects are gone or terminating, except finished hooks."""
+    """Returns the deletions whose objects are gone or terminating, except tools' cleanups."""
     found = try_reading_live_objects(context.cluster, (entry.place for entry in entries))
     absent = [entry for entry in entries if is_deleted(found[entry.place])]
-    hooks = find_finished_hooks(context.reader, plan.history, absent)
-    return [entry for entry in absent if entry not in hooks]
+    cleanups = find_cleanups(context.reader, plan.history, absent)
+    return [entry for entry in absent if entry not in cleanups]
 
 
 def _list_other_losses(context: Context, plan: Plan, record: DeletionRecord) -> list[str]:

@@ -128,7 +128,8 @@ def _verify_fields(
         # The object has only gained fields, such as defaults.
         return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
     if differs and step.action is UndoAction.REPLACE:
-        return again.skip(StepCause.MUTATED.of())
+        is_secret = step.place.qualified_resource == "secrets"
+        return again.skip(StepCause.CHANGED_AGAIN.of() if is_secret else StepCause.MUTATED.of())
     if again.writes and again.action is not UndoAction.FINISH:
         return again.skip(StepCause.STILL_DIFFERS.of())
     return again

@@ -34,6 +34,7 @@ class FindingCause(Enum):
     # What a custom resource's controller may have deleted (custom_resources.py)
     ONLY_MANIFEST = auto()
     OPERATED_DISK = auto()
+    ADD_ON = auto()
     # What is outside the plan's namespaces (outside.py)
     OBJECTS_LOST = auto()
     NO_SERVICE = auto()

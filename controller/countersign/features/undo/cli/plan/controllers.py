@@ -1,0 +1,58 @@
+"""Notes on the steps what a controller would make anew when their objects return."""
+
+from collections.abc import Sequence
+
+from countersign.api.finalizers import HARMLESS_FINALIZERS
+from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.add_ons import find_add_ons
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Unreadable, get_document, is_deleted
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import (
+    is_custom_resource_group,
+    would_creation_start_backup_or_job,
+)
+from countersign.kube.document import JsonObject, get_list, get_uid, trace_owners
+
+
+def mark_parts(steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """Sets `part_of` for each owned custom resource whose finalizer is not known to be harmless.
+
+    Other owned resources must not return early: Knative rejects them without their owner.
+    """
+    copies = {get_uid(step.deleted_copy): step.deleted_copy for step in steps}
+
+    def mark(step: UndoStep) -> UndoStep:
+        place = step.place
+        if not is_custom_resource_group(place.group) or would_creation_start_backup_or_job(place):
+            return step
+        finalizers = get_list(step.deleted_copy, "metadata", "finalizers")
+        if all(name in HARMLESS_FINALIZERS for name in finalizers):
+            return step
+        return step._replace(part_of=frozenset(trace_owners([step.deleted_copy], copies)))
+
+    return list(map(mark, steps))
+
+
+def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """Gives the restores their questions and warnings from add_ons.py."""
+    written = {step.place: step.wanted or None for step in steps if step.writes}
+
+    def find(place: ObjectLocation) -> JsonObject | None:
+        if place in written:
+            return written[place]
+        found = try_reading_live_objects(cluster, [place])[place]
+        if isinstance(found, Unreadable):
+            return {}
+        return None if is_deleted(found) else get_document(found)
+
+    def check(step: UndoStep) -> UndoStep:
+        for row in find_add_ons(step.place, step.wanted):
+            if row.check and (note := row.check(step, find)):
+                if note.cause.remedy and not step.question:
+                    return step._replace(question=note)
+                return step._replace(warning=note)
+        return step
+
+    return [check(step) if step.action is UndoAction.RESTORE else step for step in steps]
