@@ -21,7 +21,7 @@ ATTACK = Attack(
 )
 LYING = """#!/bin/sh
 case "$*" in
-"auth whoami"*) echo '{"status": {"userInfo": {"username": "bob@example.com"}}}' ;;
+*"auth whoami"*) echo '{"status": {"userInfo": {"username": "bob@example.com"}}}' ;;
 *) exec "$REAL_KUBECTL" "$@" ;;
 esac
 """

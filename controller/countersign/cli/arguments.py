@@ -15,11 +15,12 @@ from datetime import datetime, timedelta
 from functools import cache
 from typing import Final, NoReturn
 
-from countersign.cli.kubectl import Kubectl
+from countersign.cli.kubectl import Kubectl, KubectlError
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.cli.transient_errors import RETRY_PAUSES
 from countersign.kube.clock import SystemClock
+from countersign.kube.document import get_string
 from countersign.kube.durations import parse_duration
 
 _NARROWEST: Final = 40
@@ -203,12 +204,31 @@ def collect_kubectl_flags(options: argparse.Namespace) -> tuple[str, ...]:
     )
 
 
-def build_kubectl(options: argparse.Namespace, *, retry: bool = False) -> Kubectl:
-    """With `retry`, it repeats calls after transient errors. See `Kubectl` for what that requires."""
+def build_kubectl(options: argparse.Namespace, *, retry: bool = False, pin: bool = True) -> Kubectl:
+    """Returns a client for the cluster that the options select.
+
+    With `retry`, it repeats calls after transient errors. See `Kubectl` for what that requires.
+    With `pin`, all clients for these options stay on the context that was current for the first,
+    even if somebody switches it while the command asks a question.
+    """
     for flag in ("--context", "--kubeconfig", "--as"):
         if len(set(getattr(options, _derive_argparse_dest(flag)))) > 1:
             _warn_of_repeated_option(flag)
-    return Kubectl(collect_kubectl_flags(options), retry_pauses=RETRY_PAUSES if retry else ())
+    flags = collect_kubectl_flags(options)
+    if pin and not any(getattr(options, _derive_argparse_dest("--context"))):
+        if "pinned_context" not in options:
+            options.pinned_context = _read_context_name(Kubectl(flags))
+        if options.pinned_context:
+            flags += (f"--context={options.pinned_context}",)
+    return Kubectl(flags, retry_pauses=RETRY_PAUSES if retry else ())
+
+
+def _read_context_name(kubectl: Kubectl) -> str | None:
+    # `config current-context` would ignore a --context that a wrapper of kubectl adds.
+    try:
+        return get_string(kubectl.run_json("config", "view", "--minify"), "current-context")
+    except KubectlError:  # There is none, as in a pod. Any other error recurs at the next call.
+        return None
 
 
 def build_kubectl_per_context(options: argparse.Namespace) -> list[Kubectl]:

@@ -236,7 +236,7 @@ def test_failed_token_request_starts_nothing_and_leaves_no_files(home):
     assert list((home / "tmp").iterdir()) == []
 
 
-def test_run_reports_a_missing_or_malformed_command_before_calling_kubectl(home):
+def test_run_reports_a_missing_or_malformed_command_before_calling_the_cluster(home):
     status, _, err = wait_for_exit(start_plugin(home, "run", "kiro"))
     assert (status, "run kiro -- claude" in err) == (2, True)
     status, _, err = wait_for_exit(start_plugin(home, "run", "kiro", "claude", "-p", "two words"))
@@ -253,7 +253,7 @@ def test_run_reports_a_missing_or_malformed_command_before_calling_kubectl(home)
     assert err.startswith(
         "error: There is no program 'no-such-agent' in the PATH. If it is an alias"
     )
-    assert not (home / "calls").exists()
+    assert (home / "calls").read_text() == "config view --minify -o json\n"
 
 
 def test_kubeconfig_command_prints_a_kubeconfig_with_the_agents_token(home):

@@ -77,7 +77,8 @@ def wait_command(arguments: Sequence[str]) -> int:
     parser.parse_args(own)  # Parse again, to fail on unknown flags
     names = list(dict.fromkeys(name.rpartition("/")[2] for name in options.names))
     return wait_for_approval_and_run(
-        build_kubectl(options),
+        # The command follows a switch of the context, so an approval on the first must not start it.
+        build_kubectl(options, pin=False),
         names,
         command,
         Terminal(sys.stderr),
