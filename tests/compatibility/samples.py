@@ -22,13 +22,19 @@ from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, build_crd, deployment, manifest, pod
 from tests.e2e import _life, _versions, _write_access
-from tests.e2e._recording import wait_until_recording
+from tests.e2e._recording import (
+    find_webhook_entry,
+    wait_for_evidence,
+    wait_until_recording,
+    webhook_frozen,
+)
 
 PREFIX = "shop"
 PRUNED = f"{PREFIX}-pruned"
 BOUND = f"{PREFIX}-bound"
 FULL = f"{PREFIX}-full"
 TENANT = f"{PREFIX}-tenant"
+DATABASE = f"{PREFIX}-database"
 GROUP = f"{PREFIX}.example.com"
 HISTORY_MIB = 8
 
@@ -101,10 +107,25 @@ def store_write_access(plugin: _versions.Plugin) -> None:
     _write_access.write(kiro, namespace).passed()
 
 
+def store_ended_access(plugin: _versions.Plugin) -> None:
+    """Leaves write access that its sponsor has ended, and another that has lost its quorum."""
+    cluster = plugin.cluster
+    namespace = cluster.namespace(name=f"{PREFIX}-ended")
+    plugin.succeed("alice", f"protect {namespace} --required 1 --agent-writes OnApproval --yes")
+    withdrawn = _write_access.grant_access(cluster, cluster.api_as("rogue"), namespace)
+    _write_access.withdraw_as_sponsor(cluster, withdrawn).passed()
+    cluster.wait_for(withdrawn, "Expired")
+
+    request = _write_access.grant_access(cluster, cluster.api_as("kiro"), namespace)
+    stricter = {"spec": {"approvals": {"required": 2}}}
+    cluster.patch("alice", path("protectedenvironments", namespace), stricter).passed()
+    cluster.wait_for(request, "Pending")
+
+
 def store_request_with_a_used_pvc(cluster: Cluster) -> None:
     """Leaves an approved deletion of a database that uses a PVC, but does not own it."""
     api = cluster.api
-    namespace = cluster.namespace(name=f"{PREFIX}-database")
+    namespace = cluster.namespace(name=DATABASE)
     _versions.create_volume(cluster, namespace, None)
     kind, group = "ScyllaCluster", "scylla.scylladb.com"
     api.create(path("customresourcedefinitions"), build_crd(kind, group))
@@ -122,15 +143,24 @@ def store_request_with_a_used_pvc(cluster: Cluster) -> None:
     cluster.wait_for(request, "Approved")
 
 
+def store_deletion_beside_approval(cluster: Cluster) -> None:
+    """That database's operator deletes its key, in a namespace without `recordDeletions`."""
+    secrets = path("secrets", namespace=DATABASE)
+    cluster.api.create(secrets, manifest("Secret", "key", data=_versions.OLD))
+    operator = cluster.new_service_account("scylla", people.ADMIN_ROLE, namespace="operators")
+    cluster.delete(operator, f"{secrets}/key").passed()
+    waiting.until(lambda: _versions.list_entries(cluster, DATABASE), "the key was to be copied")
+
+
 def store_evictions(plugin: _versions.Plugin) -> None:
     """Fills the pools of agents' deletions and of recorded deletions, until both evict a copy."""
     cluster = plugin.cluster
     cluster.namespace(name=FULL)
     plugin.succeed("alice", f"protect {FULL} --required 1 --record-deletions Always --yes")
     wait_until_recording(cluster, FULL)
-    for user in ("rogue", "alice"):
-        # Each pool is a quarter of the history, so it holds two of these.
-        for number in range(3):
+    # The agents' pool holds two of these. The other also uses all free space: at most twelve.
+    for user, count in (("rogue", 3), ("alice", 13)):
+        for number in range(count):
             name = f"{user}-{number}"
             noise = base64.b64encode(os.urandom(900_000)).decode()
             body = manifest("ConfigMap", name, binaryData={"noise": noise})
@@ -209,6 +239,19 @@ def store_incomplete_copies(cluster: Cluster, tree: Path) -> None:
         cluster.api.wait_gone(url)
         waiting.until(are_copied, "the CRD and its first page were to be recorded")
         _versions.replace_process(cluster, "webhook", tree)
+
+
+def store_gap(cluster: Cluster) -> None:
+    """The webhook hangs until the operator has noticed it, and then records again."""
+    wait_for_evidence(cluster)
+    usual = find_webhook_entry(cluster)["timeoutSeconds"]
+    with webhook_frozen(cluster):
+        waiting.until(
+            lambda: find_webhook_entry(cluster)["timeoutSeconds"] != usual,
+            "the operator was to notice the outage",
+            timeout=90,
+        )
+    wait_for_evidence(cluster)
 
 
 def _allow_listing(cluster: Cluster, role: str, rule: Json) -> None:
@@ -305,10 +348,15 @@ def record_samples(scratch: Path) -> None:
         store_work_of_a_shared_agent(cluster)
         store_request_for_pod_security(cluster)
         store_write_access(plugin)
+        store_ended_access(plugin)
         store_request_with_a_used_pvc(cluster)
+        store_deletion_beside_approval(cluster)
         store_evictions(plugin)
         store_cluster_copies(cluster)
         store_incomplete_copies(cluster, tree)
+        store_gap(cluster)
+        configuration = cluster.api.get(path("validatingwebhookconfigurations", _versions.HISTORY))
+        _write(target / "webhooks.json", [configuration])
         _write(target / "history.json", list_history(cluster))
         _write(target / "objects.json", _versions.list_custom_resources(cluster))
         (target / "decisions.log").write_text(_versions.read_whole_log(cluster))

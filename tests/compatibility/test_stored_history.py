@@ -221,3 +221,11 @@ def test_incomplete_copies_of_a_release_are_restored_and_the_loss_is_reported(tm
         if document["kind"] == "Invoice"
     }
     assert restored == {f"invoice-{n}": {"of": f"invoice-{n}"} for n in range(8)}
+
+
+def test_copy_that_a_release_made_beside_an_approval_is_restored_with_the_caveat(tmp_path):
+    """The evidence of recording covers its time, but says nothing about such copies."""
+    script = "countersign undo shop-database/key --yes > said 2>&1"
+    objects = run_on_samples("d65a1d59", script, tmp_path)
+    assert read_data(objects, "shop-database") == {"key": OLD}
+    assert "down or slow" in " ".join((tmp_path / "said").read_text().split())

@@ -29,6 +29,7 @@ EARLIER = (
     "78ced0c6",
     "47bd14f5",
     "9926b485",
+    "47a7c422",
 )
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 
