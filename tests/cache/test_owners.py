@@ -143,3 +143,29 @@ async def test_deleting_a_database_counts_the_pvcs_that_its_operator_links_to_it
     assert (
         await find_owned_pvcs(target, (), claims[1:], OwnerResolver(family.api, family.read))
     ).volumes is None, "there may be others"
+
+
+@pytest.mark.parametrize("owner", ["Team/b", "Unserved/x"])
+@pytest.mark.parametrize("owned", ["claim1", "shop"])
+async def test_unreadable_owner_protects_a_cluster_scoped_target_but_gives_it_no_pvc(owned, owner):
+    family = OwnershipGraph(**{"claim1": "", owned: owner})
+    family.secret = {"teams"}
+    found = await family.count_losses("Team/a", kind="teams.example.com", namespaces=("shop",))
+    assert (found.volumes, found.pvcs, found.namespaces) == (None, (), ("shop",))
+
+
+@pytest.mark.parametrize(
+    "owners",
+    [
+        "Team/a",
+        "ConfigMap/between Team/b",
+        "Database/slow",
+        " ".join([*(f"Team/{number}" for number in range(20)), "Team/a"]),
+    ],
+)
+async def test_cluster_scoped_target_has_the_pvcs_that_are_or_may_yet_be_proven_its_own(owners):
+    family = OwnershipGraph(claim1=owners, ConfigMap_between="Team/a")
+    family.secret = {"teams"}
+    family.busy = {"databases"}
+    found = await family.count_losses("Team/a", kind="teams.example.com", namespaces=("shop",))
+    assert found.pvcs == ("shop/claim1",)

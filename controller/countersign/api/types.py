@@ -410,7 +410,7 @@ class Losses:
     pvcs: tuple[str, ...] = field(default=(), compare=False)
     """The names of the PVCs that the target owns. NAMESPACE/NAME if it is cluster-scoped."""
     namespaces: tuple[str, ...] = field(default=(), compare=False)
-    """The namespaces of those PVCs, and the namespaces that the target owns."""
+    """The namespaces that the target may own, or in which it may own PVCs."""
     creators: frozenset[str] | None = field(default=None, compare=False)
     """The creators of the objects that would be lost, or None if they were not looked up.
 

@@ -28,6 +28,7 @@ from countersign.kube.document import (
     get_mapping,
     get_name,
     get_namespace,
+    get_owner_uids,
     get_string,
     get_string_map,
     get_uid,
@@ -65,6 +66,16 @@ class OwnerChain:
     """Describes owners that could not be read."""
     is_worth_retrying: bool = False
     """Whether one of those may be readable later, as after a timeout."""
+
+    def is_assumed_to_reach(self, target: Target) -> bool:
+        """Whether an owner that could not be read counts as the target.
+
+        For a cluster-scoped target, that would apply to every team's objects. So only an owner
+        counts that a later read may still prove to be the target's.
+        """
+        if target.namespace:
+            return bool(self.unreadable)
+        return self.is_worth_retrying
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,17 +276,23 @@ async def find_owned_pvcs(
 ) -> Losses:
     """The PVCs that would be deleted with the target, or with a namespace that the target owns.
 
-    An owner that cannot be read is assumed to be the target.
+    An owner that cannot be read may count as the target (`OwnerChain.is_assumed_to_reach`). Where
+    it does not, the target is still protected as if it had data in that namespace.
 
     `volumes` is None instead of 0 if a namespace would be deleted, or if the target's controller
     may delete PVCs that we cannot find.
     """
     known, owners = DATA_OWNERS.get(target.kind), set[str]()
+    unclear_namespaces: set[str] = set()
 
     async def is_owned_by_target(document: JsonObject) -> bool:
         above = await owner_resolver.find_owners(document)
         owners.update(owner.uid for owner in above.owners)
-        return bool(above.unreadable) or any(owner.uid == target.uid for owner in above.owners)
+        if above.unreadable:
+            unclear_namespaces.add(get_namespace(document) or get_name(document))
+            if above.is_assumed_to_reach(target) or target.uid in get_owner_uids(document):
+                return True
+        return any(owner.uid == target.uid for owner in above.owners)
 
     # An OpenShift Project is the same object as its Namespace, with the same UID.
     deleted = {
@@ -300,9 +317,9 @@ async def find_owned_pvcs(
             )
             touched.add(namespace)
     return Losses(
-        volumes=len(going) or (None if known or deleted else 0),
+        volumes=len(going) or (None if known or deleted or unclear_namespaces else 0),
         pvcs=tuple(sorted(going)),
         dependents=Dependents(tuple(dependents)),
-        namespaces=tuple(sorted(touched)),
+        namespaces=tuple(sorted(touched | unclear_namespaces)),
         is_confirmed_owner=target.uid in owners,
     )

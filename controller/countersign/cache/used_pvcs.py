@@ -75,7 +75,7 @@ async def find_used_pvcs(
 ) -> dict[str, bool]:
     """The UIDs of those `pvcs` that a workload uses which the target owns, directly or not.
 
-    An owner that cannot be read is assumed to be the target, so each UID maps to whether it is
+    An owner that cannot be read may count as the target, so each UID maps to whether it is
     certain. Raises ApiError, MalformedObjectError.
     """
     by_namespace: defaultdict[str, _NamespacePvcs] = defaultdict(_NamespacePvcs)
@@ -100,13 +100,13 @@ async def find_used_pvcs(
 
 
 async def _belongs_to(target: Target, workload: JsonObject, resolver: OwnerResolver) -> bool | None:
-    """None if that depends on an owner that cannot be read."""
+    """None if that is only assumed, because an owner cannot be read."""
     if target.uid in get_owner_uids(workload):
         return True
     chain = await resolver.find_owners(trim_to_followed_owners(workload))
     if any(owner.uid == target.uid for owner in chain.owners):
         return True
-    return None if chain.unreadable else False
+    return None if chain.is_assumed_to_reach(target) else False
 
 
 def _create_resolver(api: Api, read: ReadTarget) -> OwnerResolver:

@@ -111,3 +111,11 @@ def test_nothing_is_recorded_without_both_a_custom_resource_and_a_disk(harness, 
 def test_namespace_that_is_always_recorded_gets_no_second_copies(harness):
     harness.story.update_spec("protectedenvironments", "default", recordDeletions="Always")
     assert Database(harness).approve().list_recorders() == ["always"]
+
+
+@pytest.mark.parametrize("spec", [{"namespaces": {"exclude": ["payments"]}}, {"keepDeleted": "0s"}])
+def test_nothing_is_recorded_beside_a_disk_where_no_environment_asks_for_copies(harness, spec):
+    database = Database(harness).approve()
+    assert database.list_recorders()
+    harness.story.update_spec("protectedenvironments", "default", **spec)
+    assert not database.list_recorders()

@@ -158,6 +158,18 @@ def test_cluster_scoped_target_reaches_only_the_namespaces_of_its_workloads(stor
     assert find_used(story, thing, "things") == ["shop/ledger"]
 
 
+@pytest.mark.parametrize(("status", "used"), [(403, []), (503, ["payments/ledger"])])
+def test_unreadable_owner_counts_as_a_cluster_scoped_target_only_during_a_failure(
+    story, status, used
+):
+    create_bound_pvc(story.world)
+    create(story.world, "pods", "metrics", create(story.world, QUEUES, "other"), POD)
+    owner = build_api_path(QUEUES, "other", namespace="payments")
+    story.main.api.failing["GET", owner] = ApiError(status, "no")
+    bucket = create(story.world, "things", "bucket", namespace="")
+    assert find_used(story, bucket, "things") == used
+
+
 def test_owner_that_only_the_operator_could_read_counts_as_the_target(story):
     """Otherwise the webhook would wait for a volume that the operator never retains."""
     create_bound_pvc(story.world)

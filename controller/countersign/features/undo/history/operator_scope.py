@@ -6,7 +6,7 @@ recorded in the disk's namespace, from the approval until the operator must have
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -14,6 +14,7 @@ from typing import Final
 from countersign.api.protected_kinds import may_have_operator
 from countersign.api.types import ChangeRequest, GroupResource
 from countersign.cache.views import LiveReader
+from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT
 from countersign.kube.document import get_string, get_uid
@@ -46,14 +47,14 @@ class OperatorScope:
     async def update(
         self,
         records: Collection[DeletionRecord],
-        requests: Mapping[str, ChangeRequest],
+        snapshot: Snapshot,
         usable: Collection[str],
         now: datetime,
     ) -> frozenset[str]:
         """Returns the namespaces. `usable` names the records whose deletions may still begin."""
         recent = [record for record in records if _may_be_in_scope(record, now)]
         observed = await asyncio.gather(
-            *(self._observe(record, requests.get(record.name), now) for record in recent)
+            *(self._observe(record, snapshot.requests.get(record.name), now) for record in recent)
         )
         self._progress = {}
         namespaces: set[str] = set()
@@ -66,7 +67,7 @@ class OperatorScope:
                 is_open = now < min(progress.began_at + _AFTER_BEGINNING, gone_at + _AFTER_GONE)
             if is_open:
                 namespaces.update(record.namespaces)
-        return frozenset(namespaces)
+        return frozenset(name for name in namespaces if _is_recorded(name, snapshot))
 
     async def _observe(
         self, record: DeletionRecord, request: ChangeRequest | None, now: datetime
@@ -89,6 +90,15 @@ class OperatorScope:
             return _Progress(now, progress.began_at or now, gone_at=now)
         began_at = parse_optional_time(get_string(target, "metadata", "deletionTimestamp"))
         return replace(progress, began_at=began_at)
+
+
+def _is_recorded(name: str, snapshot: Snapshot) -> bool:
+    """A cluster-scoped target may have disks in namespaces where no environment asks for copies."""
+    namespace = snapshot.namespaces.get(name)
+    if namespace is None:
+        return False
+    covering = snapshot.covering.find_for_namespace(name, namespace.labels)
+    return any(environment.keep_deleted for environment in covering)
 
 
 def _may_be_in_scope(record: DeletionRecord, now: datetime) -> bool:

@@ -142,7 +142,7 @@ class HistoryWebhookReconciler:
             return now + timedelta(seconds=0.5)
         records, waiting, overdue = self._classify_approved_deletions(snapshot, now)
         beside_approvals = await self._operator_scope.update(
-            self._retention_store.records.values(), snapshot.requests, records, now
+            self._retention_store.records.values(), snapshot, records, now
         )
         protects_from_people = any(
             environment.mode is Mode.ENFORCE and environment.protect_from is not ProtectFrom.AGENTS
