@@ -114,7 +114,7 @@ _POLICIES = {
         ),
         "leaving": (
             "Where it can apply",
-            "Only warns: when a namespace leaves an environment, or when too few reviewers would remain.",
+            "Only warns: when a namespace leaves an environment, when too few reviewers would remain, or when a volume's `Retain` is [temporary](../reference/retained-volumes.md#keep-a-disk-permanently).",
         ),
         "agents": (
             "With agents",

@@ -5,6 +5,7 @@ together with the volume.
 """
 
 import json
+import re
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -24,6 +25,7 @@ from tests.support.person import ShellUser
 pytestmark = pytest.mark.local_only(
     reason="looks at the folders that kube-controller-manager deletes"
 )
+SET_RETAIN = json.dumps({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 
 
 @pytest.fixture
@@ -115,6 +117,8 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
             cluster.delete_namespace("admin", name).passed()
             cluster.api.wait_gone(path("namespaces", name), timeout=120)
             disk.wait_for("Released", "always")
+            patched = cluster.kubectl("admin", "patch", "pv", disk.name, "-p", SET_RETAIN)
+            assert "Retain is temporary" in patched.stderr
         finally:
             cluster.start_webhook()
             cluster.start_operator()
@@ -216,10 +220,23 @@ def expire_record(cluster, url):
 
 
 @pytest.mark.nightly
-def test_disk_is_deleted_when_keep_deleted_has_passed(cluster, disks, run):
+def test_disk_is_deleted_after_keep_deleted_unless_a_person_follows_the_warning(
+    cluster, disks, run, tmp_path
+):
+    admin = ShellUser.at(cluster.paths, "admin", tmp_path)
+
+    def follow_warning(disk):
+        set_retain = f"kubectl patch pv {disk.name} -p '{SET_RETAIN}'"
+        warned = admin.run(set_retain)
+        assert warned.code == 0, warned.text
+        [printed] = re.findall(r"Retain is temporary.* can run: (.*)", warned.text)
+        for command in (printed, printed, set_retain):
+            ran = admin.run(command)
+            assert (ran.code, "Warning" in ran.text) == (0, False), ran.text
+
     with retaining_namespace(cluster, run) as name:
         url = path("protectedenvironments", name)
-        generation = cluster.api.patch(url, {"spec": {"keepDeleted": "5s"}})["metadata"][
+        generation = cluster.api.patch(url, {"spec": {"keepDeleted": "10s"}})["metadata"][
             "generation"
         ]
         waiting.until(
@@ -228,9 +245,24 @@ def test_disk_is_deleted_when_keep_deleted_has_passed(cluster, disks, run):
             ),
             "the operator was to see keepDeleted",
         )
-        disk = Disk(cluster, disks, name)
-        cluster.delete("admin", disk.claim).passed()
-        disk.wait_until_deleted()
+        bound = Disk(cluster, disks, name)
+        follow_warning(bound)
+        bound.wait_for("Bound", "always")
+        cluster.delete("admin", bound.claim).passed()
+        bound.wait_for_record("released")
+
+        archive = Disk(cluster, disks, name)
+        cluster.delete("admin", archive.claim).passed()
+        archive.wait_for_record("released")
+        follow_warning(archive)
+
+        scratch = Disk(cluster, disks, name)
+        cluster.delete("admin", scratch.claim).passed()
+        scratch.wait_until_deleted()
+        for disk in (bound, archive):
+            disk.wait_for("Released", None)
+            assert disk.ledger.exists()
+            cluster.delete("admin", disk.url).passed()
 
 
 @pytest.mark.nightly

@@ -2,14 +2,18 @@
 policies/retained_volumes.py.
 """
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
 from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.names import LABEL_KEPT
+from countersign.api.retained_volumes import RetentionAnnotation
+from tests.controlplane.paths import ROOT
 from tests.policies._cluster import ALICE, ALL, DEPLOYER, KIRO, OPERATOR, build_delete_request
 from tests.support.admission import SimulatedRequest, collect_denials
+from tests.support.objects import NOW
 
 BINDER = "system:serviceaccount:kube-system:persistent-volume-binder"
 RETENTION_ANNOTATION = '{"claim":{"name":"ledger"},"policy":"Delete","record":"delete-namespace-payments-1","until":"2026-12-29T02:00:00Z"}'
@@ -122,3 +126,36 @@ def test_volume_retained_in_advance_is_undeletable_only_where_that_would_orphan_
     volume["status"] = {"phase": phase}
     denials = collect_denials(ALL, build_delete_request(DEPLOYER, "persistentvolumes", volume))
     assert [each.endswith("discard pv-1") for each in denials] == ([True] if is_denied else [])
+
+
+def build_annotated_volume(annotations):
+    volume = build_volume()
+    volume["metadata"]["annotations"] |= annotations
+    return volume
+
+
+@pytest.mark.parametrize("saved", ["Delete", "Recycle", "Retain"])
+@pytest.mark.parametrize("label", ["Delete", "Retain"])
+def test_update_without_a_change_warns_unless_the_saved_policy_is_retain(saved, label):
+    advance = AdvanceRetention(saved, timedelta(days=7), "", "payments", "ledger", "u1")
+    advance = advance._replace(claim_copy=f'{{"labels":{{"policy":"{label}"}}}}')
+    approved = RetentionAnnotation("payments", "ledger", "u1", saved, "record", NOW)
+    for retention in (advance, approved, replace(approved, creator=KIRO)):
+        volume = build_annotated_volume({LABEL_KEPT: retention.serialize()})
+        assert bool(get_update_denials(ALICE, volume, volume)) == (saved != "Retain")
+
+
+def test_kubectl_apply_gets_the_warning_with_the_patch_that_the_manual_shows():
+    applied = build_annotated_volume({"kubectl.kubernetes.io/last-applied-configuration": "{}"})
+    applied["metadata"]["managedFields"] = [{"manager": "kubectl"}]
+    [warning] = get_update_denials(ALICE, applied, build_volume())
+    _, command = warning.split("can run: ")
+    manual = (ROOT / "docs/reference/retained-volumes.md").read_text()
+    assert command in manual.replace("pv NAME", "pv pv-1")
+
+
+def test_other_updates_of_volumes_get_no_warning():
+    for changed in (build_annotated_volume({"a": "b"}), build_volume(storageClassName="slow")):
+        assert get_update_denials(ALICE, changed, build_volume()) == []
+    for same in (build_volume(kept=False), build_volume(persistentVolumeReclaimPolicy="Delete")):
+        assert get_update_denials(ALICE, same, same) == []

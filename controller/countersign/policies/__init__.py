@@ -17,7 +17,8 @@ that wrap such expressions in admission objects.
 - `agent_tokens.py` and `controller_accounts.py` prevent the use of an agent's or a built-in
   controller's ServiceAccount. `suspension.py` denies the writes of suspended agents, and
   `hardened/` adds the policies of the hardened profile.
-- `unprotect_warning.py`, with `last_reviewers.py`, only warns when a change removes protection.
+- `unprotect_warning.py`, with `last_reviewers.py`, only warns: when a change removes protection,
+  or when a volume's Retain is temporary.
 
 `data_deletion.py`, `narrow_updates.py` and `suspension_access.py` hold conditions that several
 policies, webhook entries or agent rules share.

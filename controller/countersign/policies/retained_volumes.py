@@ -13,7 +13,9 @@ from typing import Final
 
 from countersign.api.advance_retention import LABEL_VALUE
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
+from countersign.api.retained_volumes import RETAIN
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
+from countersign.kube.document import Json, render_canonical_json
 from countersign.policies.matching import USERNAME, build_is_builtin_controller_cel
 from countersign.policies.metadata import MetadataKey
 from countersign.policies.objects import (
@@ -24,6 +26,7 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_named_match_condition,
     build_operation_in_cel,
+    build_resource_in_cel,
     build_validating_policy,
     build_validation,
     build_variable,
@@ -122,6 +125,46 @@ def build_retained_volume_policies(
         ],
     }
     return build_validating_policy(cluster_config, NAME, spec)
+
+
+def build_temporary_retain_warning() -> Json:
+    """Build the validation that warns whoever sets Retain on a volume that we retain for a time.
+
+    Admission does not see the patch, only that it changes nothing. What `kubectl apply` notes about
+    itself, in managedFields or in its annotation, is no change.
+    """
+    # The annotation's own member, and not a label called `policy` in one of its copies.
+    saves_other_policy = quote_string('"policy":"(Delete|Recycle)"[^{}]*[}]$')
+    is_futile = join_with_and(
+        build_resource_in_cel(["persistentvolumes"]),
+        f"{_ANNOTATION.new_value}.matches({saves_other_policy})",
+        f"object.spec.persistentVolumeReclaimPolicy == {quote_string(RETAIN)}",
+        "object.spec == oldObject.spec",
+        *(
+            f"object.metadata.?{member} == oldObject.metadata.?{member}"
+            for member in ("labels", "finalizers", "ownerReferences")
+        ),
+        build_maps_equal_except_cel(
+            "oldObject.metadata.?annotations.orValue({})",
+            "object.metadata.annotations",
+            quote_string("kubectl.kubernetes.io/last-applied-configuration"),
+        ),
+    )
+    # It sets Retain too, in case the retention has ended before somebody runs it.
+    patch = {
+        "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {ANNOTATION_KEPT: None}},
+        "spec": {"persistentVolumeReclaimPolicy": RETAIN},
+    }
+    before_name = (
+        "countersign: this volume's Retain is temporary. When Countersign's retention ends, the disk is deleted unless a PVC uses it. "
+        "To keep it permanently, a person can run: kubectl patch pv "
+    )
+    after_name = f" -p '{render_canonical_json(patch)}'"
+    return {
+        "expression": negate(is_futile),
+        "message": f"{before_name}NAME{after_name}",
+        "messageExpression": f"{quote_string(before_name)} + object.metadata.name + {quote_string(after_name)}",
+    }
 
 
 def _build_is_deletable_despite_advance_retention_cel() -> str:

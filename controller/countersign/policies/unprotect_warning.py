@@ -2,7 +2,8 @@
 
 It warns the client, and writes to the audit log, when a namespace leaves an environment or one of
 the last reviewers is removed. In Audit mode it also warns about the ownerReferences on a namespace
-that Enforce mode will deny.
+that Enforce mode will deny. The warning that a volume's Retain is temporary is here too, because
+after a rollback the operator could not delete a policy with a new name.
 
 Under `protectFrom: Agents`, people may change a namespace's labels, and the API server does not
 call the webhook. But a mutating policy or webhook could have removed a label from a person's
@@ -33,6 +34,7 @@ from countersign.policies.objects import (
     build_validating_policy,
     build_variable,
 )
+from countersign.policies.retained_volumes import build_temporary_retain_warning
 
 NAME: Final = "countersign-leaving"
 _OLD_LABELS: Final = "oldObject.metadata.?labels.orValue({})"
@@ -72,6 +74,7 @@ def build_lost_protection_warning_policies(
                 "", NAMESPACES, ["CREATE", "UPDATE"] if warns_about_owners else ["UPDATE"]
             ),
             ResourceRule(GROUP, ["reviewers"], ["UPDATE", "DELETE"]),
+            ResourceRule("", ["persistentvolumes"], ["UPDATE"]),
         ),
         "matchConditions": [
             build_named_match_condition(
@@ -110,6 +113,7 @@ def build_lost_protection_warning_policies(
                 "message": "This change takes the namespace out of a ProtectedEnvironment.",
                 "messageExpression": _build_warning_message_cel(what),
             },
+            build_temporary_retain_warning(),
         ],
         "auditAnnotations": [{"key": "left", "valueExpression": 'variables.left.join(", ")'}],
     }

@@ -13,6 +13,7 @@ from countersign.api.status import read_losses_from_status
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.kube.api import ApiError
 from countersign.kube.times import render_time
+from countersign.policies.retained_volumes import build_temporary_retain_warning
 from tests.features.undo.volumes._retaining import (
     CLAIMS,
     DAY,
@@ -35,7 +36,7 @@ from tests.features.undo.volumes._retaining import (
 )
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import OperatorHarness
-from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.support.replicas import KIRO_USER, get_change_request_name, run_sync
 from tests.support.world import build_api_path
 from tests.webhook._reviews import request_and_approve_deletion
 
@@ -580,3 +581,34 @@ def test_condition_is_not_true_for_an_environment_that_appeared_during_the_pass(
     operator.reconcile_once(operator.retention, snapshot)
     assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
     assert get_retention_state(story.world, volume) == RETAINED
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize("reasons", ["always", "approval", "own", "always approval own"])
+def test_patch_from_the_warning_keeps_a_disk_whatever_retained_it(
+    story, operator, reasons, is_released
+):
+    patch = json.loads(build_temporary_retain_warning()["message"].split("'")[-2])
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    metadata = OWN_WORK if "own" in reasons else {}
+    kept = create_bound_pvc(story.world, **metadata)
+    scratch = create_bound_pvc(story.world, "scratch", **metadata)
+    if "always" in reasons:
+        retain_always(story, ownWork="24h")
+    if "approval" in reasons:
+        request_and_approve_deletion(story)
+    settle(operator)
+    if is_released:
+        delete_pvc(story.world, kept)
+        settle(operator)
+    assert get_retention_state(story.world, kept) == RETAINED
+    for _ in range(2):
+        run_sync(story.main.api.patch(build_api_path("persistentvolumes", kept), patch))
+        settle(operator, MINUTE)
+    if not is_released:
+        delete_pvc(story.world, kept)
+    delete_pvc(story.world, scratch)
+    settle(operator)
+    settle(operator, 9 * DAY)
+    assert get_retention_state(story.world, scratch) == FREED
+    assert get_retention_state(story.world, kept) == ("Retain", False)
