@@ -223,6 +223,12 @@ def test_temporary_annotation_lasts_until_the_owner_is_set(shop, kind, key, valu
     assert shop.read(document)["metadata"]["annotations"] == annotations
 
 
+def test_status_of_a_sealed_secret_is_left_to_its_controller(shop):
+    sealed = shop.create(build("SealedSecret", "login", status={"observedGeneration": 1}))
+    delete(shop, sealed)
+    assert (shop.undo(**PRUNE), "status" in shop.read(sealed)) == (0, False)
+
+
 def test_temporary_key_is_neither_listed_nor_suggested_but_returns_by_name(shop):
     certificate = create(shop, "certificate", "Ledger")
     metadata = owned_by(certificate) | {"labels": {"cert-manager.io/next-private-key": "true"}}

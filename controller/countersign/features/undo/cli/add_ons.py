@@ -30,6 +30,8 @@ class AddOn(NamedTuple):
     """It is "true" from the object's creation until its status and its owners are restored."""
     waits_for_status: bool = False
     """Whether that annotation pauses a controller that needs the old status."""
+    omits_status: bool = False
+    """Whether the old status is not restored."""
     tolerated: tuple[str, ...] = ()
     """The path of a field that a newer object may set, and still count as the restored one."""
     temporary_label: str = ""
@@ -109,6 +111,12 @@ _ADD_ONS: Final = (
         "https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
         owner="SealedSecret",
         annotation="sealedsecrets.bitnami.com/managed",
+    ),
+    AddOn(
+        "sealedsecrets.bitnami.com",
+        "Sealed Secrets writes the condition Synced once, and gives up after a conflict.",
+        "https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
+        omits_status=True,
     ),
     AddOn(
         "kafka.strimzi.io",

@@ -74,6 +74,8 @@ def set_old_status(step: UndoStep, live: Json) -> None:
     changed. An object that was created paused always gets the old status, since its controller
     waits for it.
     """
+    if any(row.omits_status for row in find_add_ons(step.place, step.wanted)):
+        return
     newer = get_mapping(live, "status")
     before = get_mapping(step.live, "status") if step.action is UndoAction.REPLACE else {}
     if newer not in ({}, before) and not is_created_paused(step):
