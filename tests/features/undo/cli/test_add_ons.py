@@ -1,5 +1,6 @@
 """`undo` beside controllers that would make a password, a key or a database anew."""
 
+import shlex
 import time
 
 import pytest
@@ -196,11 +197,13 @@ def test_rollout_with_an_unfinished_update_names_its_image(shop, status, exit_st
     assert shop.undo(**PRUNE, privileged=True, allow=["rollout/web"]) == 0
 
 
-def test_rollout_that_returns_without_the_aborted_update_needs_no_answer(shop):
-    rollout = shop.create(build_rollout("web:1"))
-    shop.update(rollout, **build_rollout("web:2", abort=True, **UNFINISHED))
-    shop.delete(rollout)
-    assert (shop.undo(privileged=True), shop.read(rollout)["spec"]) == (0, rollout["spec"])
+def test_advice_for_an_aborted_rollout_ends_well_and_replacing_asks_again(shop):
+    delete(shop, shop.create(build_rollout("web:2", abort=True, **UNFINISHED)))
+    assert shop.undo(**PRUNE, privileged=True) == 1
+    *_, flag, name = shlex.split(shop.shown.splitlines()[-1])
+    shop.create(build_rollout("web:1"))
+    assert (flag, shop.undo(**PRUNE, without=[name])) == ("--except", 0)
+    assert (shop.undo(**PRUNE, privileged=True, replace=True), shop.calls) == (1, [])
 
 
 @pytest.mark.parametrize("value", [None, "true", "false"])

@@ -145,6 +145,22 @@ def test_declined_older_version_prints_the_command_for_the_deleted_one(shop, own
         assert (shop.undo(), shop.read(database)["spec"]) == (1, NEW)
 
 
+@pytest.mark.parametrize(("spec", "status"), [(NEW, 1), (OLD, 0)])
+def test_restore_is_compared_with_a_successor_that_somebody_else_deleted(shop, spec, status):
+    database = shop.create(build("Ledger", "orders", metadata=FINALIZED, spec=OLD))
+    shop.delete(database)
+    latest = delete(shop, shop.create(database | {"spec": spec}))
+    assert (shop.undo(), not shop.read(database)) == (status, bool(status))
+    assert ([latest] in list_commands(shop)) == bool(status)
+
+
+@pytest.mark.parametrize(("member", "status"), [("labels", 0), ("annotations", 1)])
+def test_first_metadata_of_a_pod_template_is_judged_key_by_key(shop, member, status):
+    workload = shop.create(build("Ledger", "web", metadata=FINALIZED, spec={"template": {}}))
+    shop.update(workload, spec={"template": {"metadata": {member: {"team": "shop"}}}})
+    assert shop.undo() == status
+
+
 def test_replacement_asks_about_an_annotation_that_only_the_newer_object_has(shop):
     delete(shop, shop.create(build("KafkaTopic", "orders", metadata={"labels": {"a": "b"}})))
     shop.create(build("KafkaTopic", "orders", metadata={"annotations": {"policy": "retain"}}))

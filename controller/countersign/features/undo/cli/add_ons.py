@@ -63,10 +63,9 @@ def _check_external_secret(step: UndoStep, find: FindObject) -> StepNote | None:
 def _check_rollout(step: UndoStep, _: FindObject) -> StepNote | None:
     status = get_mapping(step.wanted, "status")
     images = _list_images(step.wanted)
-    is_reverted = images != _list_images(step.deleted_copy)
     is_complete = status.get("stableRS") in (None, status.get("currentPodHash"))
-    if status.get("abort") and not is_reverted:
-        return StepCause.PROMOTES_ABORTED.of(images)
+    if status.get("abort"):
+        return StepCause.PROMOTES_ABORTED.of([step.place.display_name], images)
     return None if is_complete else StepCause.PROMOTES_UNFINISHED.of(images)
 
 

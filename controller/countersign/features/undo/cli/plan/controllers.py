@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from countersign.api.finalizers import HARMLESS_FINALIZERS
 from countersign.cli.kubectl import KubectlClient
 from countersign.features.undo.cli.add_ons import find_add_ons
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.step import RECREATIONS, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable, get_document, is_deleted
 from countersign.features.undo.history.entry import ObjectLocation
@@ -36,7 +36,7 @@ def mark_parts(steps: Sequence[UndoStep]) -> list[UndoStep]:
 
 
 def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Gives the restores their questions and warnings from add_ons.py."""
+    """Gives restores and replacements their questions and warnings from add_ons.py."""
     written = {step.place: step.wanted or None for step in steps if step.writes}
 
     def find(place: ObjectLocation) -> JsonObject | None:
@@ -55,4 +55,4 @@ def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[Und
                 return step._replace(warning=note)
         return step
 
-    return [check(step) if step.action is UndoAction.RESTORE else step for step in steps]
+    return [check(step) if step.action in RECREATIONS else step for step in steps]

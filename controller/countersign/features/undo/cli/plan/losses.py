@@ -15,9 +15,10 @@ from countersign.api.deletion_triggers import DELETION_TRIGGERS
 from countersign.features.undo.cli.plan.compare import RESTARTED_AT, name_fields
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.rewind import is_bookkeeping
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.step import RECREATIONS, UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import list_ordinals
 from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.fields import diff_fields
 from countersign.features.undo.history.kinds import CLAIMS, is_custom_resource_group
 from countersign.features.undo.history.manifests import build_restore_manifest
@@ -25,6 +26,7 @@ from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import (
     JsonObject,
     get_list,
+    get_mapping,
     get_owner_uids,
     get_string,
     get_uid,
@@ -37,11 +39,7 @@ from countersign.kube.errors import CountersignError
 _FLUX_SOURCES: Final = "source.toolkit.fluxcd.io"
 # No controller derives their data from their manifests, so only their deletion loses any.
 _PASSIVE_KINDS: Final = ("namespaces", CLAIMS)
-_RECONCILE_REQUESTS: Final = (
-    RESTARTED_AT,
-    "argocd.argoproj.io/refresh",
-    "reconcile.fluxcd.io/requestedAt",
-)
+_RECONCILE_REQUESTS: Final = (RESTARTED_AT, "argocd.argoproj.io/refresh", "reconcile.fluxcd.io/")
 
 
 class Ownership(Protocol):
@@ -111,14 +109,22 @@ def deletes_its_claims(live: JsonObject) -> bool:
 
 
 def add_questions(
-    cluster: Ownership, steps: Sequence[UndoStep], exempt: Collection[str]
+    cluster: Ownership,
+    steps: Sequence[UndoStep],
+    exempt: Collection[str],
+    later: Sequence[RecordedChange] = (),
 ) -> list[UndoStep]:
-    """Sets the `question` of each step that gives older contents to an object with data."""
+    """Sets the `question` of each step that gives older contents to an object with data.
+
+    `later` are the latest deletions of the steps' names, where those are not selected.
+    """
+    deletions = {step.place.key: step.deletions[-1] for step in steps if step.deletions}
+    deletions |= {change.entry.place.key: change for change in later if not change.entry.lost}
     copies = {get_uid(step.deleted_copy): step.deleted_copy for step in steps}
     former_owners = trace_owners([step.deleted_copy for step in steps if step.is_claim], copies)
 
-    def has_data(step: UndoStep) -> bool:
-        versions = (step.live, step.wanted, step.deleted_copy)
+    def has_data(step: UndoStep, latest: JsonObject) -> bool:
+        versions = (latest, step.wanted, step.deleted_copy)
         if any(stands_for_data(step.place, version, exempt) for version in versions):
             return True
         if not is_custom_resource_group(step.place.group):
@@ -128,31 +134,30 @@ def add_questions(
         return bool(_explain_danger_to_claims(cluster, step))
 
     def add_question(step: UndoStep) -> UndoStep:
+        # The data of a deleted object may have outlived it.
+        deletion = deletions.get(step.place.key) if step.action is UndoAction.RESTORE else None
+        latest = get_mapping(deletion.body, "object") if deletion else step.live
         try:
-            fields = [field for field in _diff_with_latest(step) if _may_cause_loss(step, field)]
-            if not (fields and has_data(step)):
+            fields = [field for field in _diff_with(step, latest) if _may_cause_loss(step, field)]
+            if not (fields and has_data(step, latest)):
                 return step
         except MALFORMED_DATA_ERRORS:
             return step.skip(StepCause.MALFORMED.of())
         names = name_fields(fields)
-        if step.action is UndoAction.RESTORE:
-            deletion = step.deletions[-1].entry.name
-            return step._replace(question=StepCause.OLDER_THAN_DELETED.of([deletion], names))
-        return step._replace(question=StepCause.MAY_LOSE_DATA.of(names))
+        question = StepCause.MAY_LOSE_DATA.of(names)
+        if deletion:
+            question = StepCause.OLDER_THAN_DELETED.of([deletion.entry.name], names)
+        return step._replace(question=question)
 
     return list(map(add_question, steps))
 
 
-def _diff_with_latest(step: UndoStep) -> Sequence[JsonObject]:
-    """Compares what the step writes with the live object, or else with the one that was deleted.
-
-    The data of a deleted object may have outlived it.
-    """
+def _diff_with(step: UndoStep, latest: JsonObject) -> Sequence[JsonObject]:
+    """Compares what the step writes with the object's `latest` version."""
     if step.action is UndoAction.REVERT:
-        return diff_fields(step.wanted, step.live)
-    versions = {UndoAction.REPLACE: step.live, UndoAction.RESTORE: step.deleted_copy}
-    latest = versions.get(step.action)
-    if not latest or latest == step.wanted or step.place.qualified_resource in _PASSIVE_KINDS:
+        return diff_fields(step.wanted, latest)
+    is_passive = step.place.qualified_resource in _PASSIVE_KINDS
+    if step.action not in RECREATIONS or is_passive or latest in ({}, step.wanted):
         return []
     build = partial(build_restore_manifest, step.place)
     return diff_fields(build(step.wanted), build(latest))
@@ -164,8 +169,11 @@ def _may_cause_loss(step: UndoStep, field: JsonObject) -> bool:
     match field["path"]:
         case [*_, "metadata", member, key] if member == "labels" or is_passive:
             return _triggers_deletion(member, key, field)
-        case [*_, "metadata", "annotations", key]:
-            return not (is_bookkeeping(field) or key in _RECONCILE_REQUESTS)
+        case [*_, "metadata", "annotations", str(key)]:
+            return not (is_bookkeeping(field) or key.startswith(_RECONCILE_REQUESTS))
+        case [*_, "template", "metadata"]:  # It has got its first label, for example.
+            sides = ({"spec": {"metadata": get_mapping(field, side)}} for side in ("old", "new"))
+            return any(_may_cause_loss(step, inner) for inner in diff_fields(*sides))
         case ["spec", *_, "containers" | "initContainers", {}, "image"]:
             return stands_for_data(step.place, {}, ())  # Its kind alone says so.
         case ["metadata", "finalizers"] if is_terminating(step.live):

@@ -94,7 +94,7 @@ class StepCause(Enum):
     )
     OLDER_THAN_DELETED = (
         "a controller may delete data if it returns with older values than it last had: {1}",
-        "To get the older values, a script needs --allow KIND/NAME. To restore it as it was deleted, run:",
+        "To get the older values, a script needs --allow KIND/NAME. To restore it as it was last deleted, run:",
         Rerun.BY_NAME,
     )
     # Questions and warnings from add_ons.py
@@ -105,9 +105,9 @@ class StepCause(Enum):
     )
     PASSWORD_LOST = "its generated password is lost, because {} does not return"  # noqa: S105  # It is a message.
     PROMOTES_ABORTED = (
-        "every replica would get the update that was aborted: {}",
-        "Create the Rollout yourself with its stable template, and skip it here with --except. To be asked instead (a script needs --allow KIND/NAME), run in a terminal:",
-        Rerun.SAME,
+        "its update was aborted, but every replica would get the restored template: {1}",
+        "Create the Rollout yourself with its stable template. (To restore this one, a script needs --allow KIND/NAME.) Then run:",
+        Rerun.EXCEPT,
     )
     PROMOTES_UNFINISHED = "its update was not promoted yet, but every replica gets {}"
     # Conflicts

@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.losses import add_questions
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
-from countersign.features.undo.cli.plan.step import UndoStep, name_objects
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep, name_objects
 from countersign.features.undo.cli.plan.unreadable import skip_dependents_of_failed_reads
 from countersign.features.undo.cli.plan.volumes import refuse_replacements_that_lose_claims
 from countersign.features.undo.cli.read.dependents import LiveOwnership
@@ -22,8 +22,9 @@ from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.errors import CountersignError
 
 
@@ -74,7 +75,8 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     steps, blockers = hold_back_operators(context, draft, steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
     exempt = context.reader.store.exempt_finalizers
-    steps = add_questions(LiveOwnership(context.cluster), steps, exempt)
+    later = context.reader.load_bodies(history, _list_later_deletions(steps, history))
+    steps = add_questions(LiveOwnership(context.cluster), steps, exempt, later)
     steps = check_add_ons(context.cluster, steps)
     records = selection.records
     if selection.kind is not SelectionKind.DELETION:
@@ -91,6 +93,21 @@ def build_plan(context: Context, selection: Selection) -> Plan:
         draft.left_deleted,
         name_objects(draft.steps),
     )
+
+
+def _list_later_deletions(steps: Sequence[UndoStep], history: History) -> list[HistoryEntry]:
+    """Returns the last deletion of each restored custom resource's name, if it is a successor's."""
+    selected = {
+        step.place.key: step.deletions[-1].entry
+        for step in steps
+        if step.action is UndoAction.RESTORE and is_custom_resource_group(step.place.group)
+    }
+    latest = dict(selected)
+    scope = build_scope(entry.place.effective_namespace for entry in selected.values())
+    for entry in history.list_entries(scope):
+        if entry.operation == DELETE and entry.at > latest.get(entry.place.key, entry).at:
+            latest[entry.place.key] = entry
+    return [entry for key, entry in latest.items() if entry.uid != selected[key].uid]
 
 
 def _is_complete(record: DeletionRecord) -> bool:

@@ -64,6 +64,7 @@ class JoinReason(Enum):
     """It is the absent namespace of a retained PVC."""
 
 
+RECREATIONS: Final = (UndoAction.RESTORE, UndoAction.REPLACE)
 _READ_ONLY: Final = (UndoAction.STAYS, UndoAction.DIFFERS, UndoAction.CANNOT, UndoAction.NOTHING)
 
 
