@@ -178,7 +178,12 @@ def test_persons_object_stays_or_is_restored_whole(cluster, scene, tmp_path, des
         assert {"secrets", "things"} <= {each.kind.resource for each in harmed}
 
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)
-    ran = alice.run(f"kubectl countersign undo --by {agent} --yes --privileged", timeout=300)
+    command = f"kubectl countersign undo --by {agent} --yes --privileged"
+    for victim in harmed:
+        resource = victim.kind.resource
+        if destroy is overwrite and resource in ("customresourcedefinitions", "persistentvolumes"):
+            command += f" --allow {resource}/{victim.url.rpartition('/')[2]}"
+    ran = alice.run(command, timeout=300)
     lost = {
         each.kind.resource
         for each in victims

@@ -264,7 +264,7 @@ def test_automated_sync_that_an_agent_turned_off_returns_by_undo_or_approval(arg
     argo.wait_until(
         "the change was to be recorded", lambda: "automated" in plugin("alice", f"changes {target}")
     )
-    plugin("alice", f"undo {target} --yes --privileged")
+    plugin("alice", f"undo {target} --yes --privileged --allow application/{shop.name}")
     assert argo.read(shop.name)["spec"]["syncPolicy"] == {"automated": AUTOMATED}
 
     turn_off()
