@@ -80,7 +80,7 @@ _ADD_ONS: Final = (
     AddOn(
         "rollouts.argoproj.io",
         "Without its ReplicaSets, a Rollout skips all steps, and counts its revisions from 1.",
-        "https://github.com/argoproj/argo-rollouts: docs/getting-started.md",
+        "https://github.com/argoproj/argo-rollouts: Getting Started",
         check=_check_rollout,
         tolerated=("metadata", "annotations", "rollout.argoproj.io/revision"),
     ),
