@@ -45,7 +45,7 @@ def wait_for_evidence(cluster):
         is_over = all(gap.end < now for gap in (*coverage.gaps, *inferred))
         return is_served and is_over and coverage.is_known(Period(now, now))
 
-    waiting.until(is_recording, "the webhook was to be recording", timeout=90)
+    waiting.until(is_recording, "the webhook was to be recording", timeout=150)
     return render_time(datetime.now(UTC))
 
 

@@ -111,8 +111,8 @@ def test_object_returns_with_its_tree_but_without_an_old_namesake(cluster, name)
     assert get_owner_uids(cluster.read(child)) == {get_uid(cluster.read(owner))}
 
 
-@pytest.mark.parametrize("missing", PRUNE)
-def test_prune_needs_user_namespace_and_time(cluster, missing):
+@pytest.mark.parametrize("missing", ["by", "since"])
+def test_prune_needs_user_and_time(cluster, missing):
     for name in "ab":
         delete(cluster, create(cluster, name))
     delete(cluster, create(cluster, "other"), "erin")

@@ -8,6 +8,7 @@ import pytest
 from countersign.features.undo.cli.verify import coverage as verify
 from countersign.features.undo.history.coverage import (
     BEGINNING,
+    STALLED,
     Coverage,
     Gap,
     Period,
@@ -200,3 +201,65 @@ def test_after_an_uninstallation_undo_says_to_install_again(shop, names, flags):
     assert "install it again" in list_deletions(shop)
     with pytest.raises(CountersignError, match="install it again"):
         shop.undo(*names, **flags)
+
+
+@pytest.mark.parametrize(
+    ("minutes", "namespace", "status"),
+    [(-6, "*", 0), (-4, "*", 1), (4, "shop", 1), (4, "other", 0), (6, "shop", 0)],
+)
+def test_without_since_a_gap_fails_only_the_first_undo_of_a_change_near_it(
+    shop, webhook, minutes, namespace, status
+):
+    shop.add_deleted_configmap()
+    at = shop.time + minutes * MINUTE
+    webhook.renew(Gap(at, at, "it failed", namespace))
+    for expected in (status, 0):
+        webhook.renew()
+        assert shop.undo() == expected
+        assert shop.shown.count("it failed") == 1
+
+
+def test_gap_is_named_although_the_agent_has_no_change(shop, webhook):
+    webhook.renew(GAP)
+    assert (shop.undo(), NAMED in shop.shown) == (0, True)
+
+
+def test_gap_of_any_namespace_counts_for_a_users_deletions_everywhere(shop, webhook):
+    webhook.renew(GAP._replace(namespace="other"))
+    assert (shop.undo(by="argo", since=NOW), list_names(shop)) == (1, ["key"])
+
+
+@pytest.mark.parametrize("name", ["shop/key", "shop/settings", "shop"])
+@pytest.mark.parametrize(
+    ("hours", "namespace", "warns"), [(1, "*", True), (1, "other", False), (-1, "*", False)]
+)
+def test_later_gap_may_have_lost_a_newer_version(shop, webhook, name, hours, namespace, warns):
+    shop.add_deleted_configmap()
+    if name == "shop":
+        delete_namespace(shop)
+    at = NOW + hours * HOUR
+    shop.time += 2 * HOUR
+    webhook.renew(Gap(at, at, "it failed", namespace))
+    assert (shop.undo(name), "newer version" in shop.shown) == (0, warns)
+
+
+@pytest.mark.parametrize("cause", [STALLED, "it failed"])
+def test_silence_may_be_the_api_servers(shop, webhook, cause):
+    webhook.renew(GAP._replace(cause=cause))
+    assert ("API server was unavailable" in list_deletions(shop)) == (cause == STALLED)
+
+
+def test_gaps_are_checked_without_reads_for_each_namespace(shop, webhook, monkeypatch):
+    paths = []
+    send = shop.send_raw_request
+    monkeypatch.setattr(shop, "send_raw_request", lambda *a: paths.append(a[1]) or send(*a))
+    counts = []
+    for numbers in (range(11), range(11, 22)):
+        for number in numbers:
+            shop.add_namespace(f"team-{number}")
+            shop.delete(shop.create(build("Ledger", "books", f"team-{number}")))
+        webhook.renew(GAP)
+        paths.clear()
+        assert shop.undo(dry_run=True) == 1
+        counts.append(sum("environments" in path or path.startswith("/api/v1/") for path in paths))
+    assert counts[1] <= counts[0]

@@ -75,3 +75,25 @@ def test_copy_from_beside_an_approval_does_not_make_its_namespace_recorded(shop,
     assert shop.undo(namespace="shop", **flags) == 1
     assert UNRECORDED in shop.shown
     assert shop.read(key)
+
+
+@pytest.mark.parametrize(
+    ("namespaces", "warns"),
+    [
+        ({}, False),
+        ({"exclude": ["kube-system"]}, False),
+        ({"exclude": ["gone"]}, True),
+        ({"selector": {"matchLabels": {"tier": "production"}}}, True),
+    ],
+)
+def test_asking_for_deletions_everywhere_warns_of_unrecorded_namespaces(shop, namespaces, warns):
+    record_always(shop, **namespaces)
+    assert shop.undo(by="erin", since=NOW) == 0
+    assert ("in some namespaces" in shop.shown) == warns
+
+
+@pytest.mark.parametrize(("by", "status"), [("erin", 1), ("argo", 0), ("kiro", 0), (KIRO, 0)])
+def test_asking_for_deletions_everywhere_fails_if_none_of_that_user_is_recorded(shop, by, status):
+    register(shop, ACCOUNT)
+    delete(shop, create(shop, "key"))
+    assert shop.undo(by=by, since=NOW) == status

@@ -138,12 +138,12 @@ def test_drain_is_a_gap_only_if_no_other_replica_serves(pods, has_successor):
 
 
 @pytest.mark.parametrize("has_operator", [True, False])
-def test_crash_is_a_gap_of_a_minute_although_another_replica_serves(pods, has_operator):
+def test_crash_is_a_gap_of_two_minutes_although_another_replica_serves(pods, has_operator):
     if not has_operator:
         pods.operator = None
     pods.start()
     del pods.replicas[pods.first]
-    soon = pods.run(100)
+    soon = pods.run(200)
     later = pods.run(10)
     assert (pods.find_causes(soon), pods.find_causes(later)) == ({CRASH}, set())
     assert len(pods.read().replicas) == (1 if has_operator else 2)
@@ -157,10 +157,10 @@ def test_long_stall_or_sleep_is_a_gap(pods, seconds, is_gap):
     assert (STALL in pods.find_causes(during)) == bool(pods.list_gaps()) == is_gap
 
 
-def test_replica_that_becomes_unready_may_still_be_called_for_a_minute(pods):
+def test_replica_that_becomes_unready_may_still_be_called_for_two_minutes(pods):
     pods.start()
     pods.replicas[pods.first]["is_ready"] = False
-    soon = pods.run(100)
+    soon = pods.run(200)
     assert (pods.find_causes(soon), pods.find_causes(pods.run(10))) == ({STALL}, set())
 
 

@@ -28,7 +28,7 @@ _EXAMPLES: Final = """\
   {program} undo                         list the deletions and disks that can still be restored
   {program} undo payments --wait         restore a deleted namespace, and wait until its workloads run
   {program} undo payments/data           restore one PVC or other object
-  {program} undo -n shop --by USER --since 1h   restore a prune, with recordDeletions: Always
+  {program} undo --by USER --since 1h    restore a prune in all namespaces, with recordDeletions: Always
   {program} undo -n shop --all-deletions --since 1h   restore what anybody deleted there
 
 If undo is interrupted, run the same command again to continue."""
@@ -53,7 +53,7 @@ def _build_parser() -> argparse.ArgumentParser:
             ["--all-deletions"],
             "with -n and --since, restore everything that was deleted in that namespace since then, whoever deleted it",
         ),
-        (["--list-all"], "list all deletions that can be restored, also the older ones"),
+        (["--list-all"], "list all deletions that can be restored, each namespace in its own row"),
         (["--created"], "also delete the objects that the agent created"),
         (
             ["--into-existing"],

@@ -27,8 +27,17 @@ FOREVER: Final = datetime(9000, 1, 1, tzinfo=UTC)
 ANY_NAMESPACE: Final = "*"
 RENEWAL_INTERVAL: Final = timedelta(seconds=5)
 LONGEST_SILENCE: Final = 3 * RENEWAL_INTERVAL
-FAILOVER_TIME: Final = timedelta(minutes=1)
-"""For how long the API server may go on calling a replica that has failed, as on a dead node."""
+FAILOVER_TIME: Final = timedelta(minutes=2)
+"""For how long the API server may go on calling a replica that has failed, as on a dead node.
+
+It keeps an idle connection for 90 seconds, even after the endpoint is withdrawn.
+"""
+NONE_READY: Final = "no webhook pod was ready"
+CRASHED: Final = "a webhook pod crashed or hung"
+STALLED: Final = "a webhook pod stalled"
+UNREACHABLE: Final = "the API server could not reach the webhook"
+AMBIGUOUS_CAUSES: Final = frozenset({NONE_READY, CRASHED, STALLED, UNREACHABLE})
+"""An outage of the API server itself leaves the same evidence."""
 MAX_ITEMS: Final = 100
 _READINESS_DELAY: Final = timedelta(seconds=3)  # until the Service leads to a replica that is ready
 
@@ -82,10 +91,10 @@ class Coverage:
         for (_, end), following in zip(self.served, [*starts, FOREVER], strict=False):
             if end <= alive_after and self.is_known(Period(end, end)):
                 later = [period.start for period in self.unknown if period.start > end]
-                yield Gap(end, min([following, *later]), "no webhook pod was ready")
+                yield Gap(end, min([following, *later]), NONE_READY)
         for start, end in self.replicas.values():
             if end <= alive_after and self.is_known(Period(end, end)):
-                yield Gap(start, end + FAILOVER_TIME, "a webhook pod crashed or hung")
+                yield Gap(start, end + FAILOVER_TIME, CRASHED)
 
     def settle(self, before: datetime) -> None:
         """Make the inferred gaps certain, except those that a replica may still disprove or end."""

@@ -17,6 +17,7 @@ from countersign.features.undo.history.coverage import (
     FOREVER,
     LONGEST_SILENCE,
     RENEWAL_INTERVAL,
+    UNREACHABLE,
     Coverage,
     Gap,
     Period,
@@ -106,7 +107,7 @@ class CoverageMonitor:
             coverage.unknown.append(Period(now, FOREVER))
         elif facts.is_failing and coverage.is_kept:
             start = coverage.checked - LONGEST_SILENCE  # The heartbeat takes that long to fail.
-            coverage.gaps.append(Gap(start, FOREVER, "the API server could not reach the webhook"))
+            coverage.gaps.append(Gap(start, FOREVER, UNREACHABLE))
         elif not facts.is_failing and self._health.condition.holds:
             coverage.unknown = [Period(start, min(end, now)) for start, end in coverage.unknown]
         coverage.checked = now

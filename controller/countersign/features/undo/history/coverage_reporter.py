@@ -12,6 +12,7 @@ from countersign.features.undo.history.coverage import (
     FAILOVER_TIME,
     MAX_ITEMS,
     RENEWAL_INTERVAL,
+    STALLED,
     Coverage,
     Gap,
     Period,
@@ -72,7 +73,7 @@ class CoverageReporter:
         elapsed = now - self._observed_at
         is_called = bool(self._served) and now - self._served[-1].end < FAILOVER_TIME
         if (self._was_serving or is_called) and (elapsed > _LONGEST_STALL or not is_ready):
-            self.report_gap("a webhook pod stalled", seconds=elapsed.total_seconds())
+            self.report_gap(STALLED, seconds=elapsed.total_seconds())
         is_serving = is_ready and not is_draining
         if is_serving or self._was_serving:
             start = min(self._observed_at, now) if elapsed <= _LONGEST_STALL else now

@@ -1,7 +1,7 @@
 """Reads when the history may have missed deletions (history/coverage.py)."""
 
-from collections.abc import Iterable
-from datetime import timedelta
+from collections.abc import Callable, Iterable
+from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.cli.kubectl import KubectlError
@@ -10,6 +10,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_store import NO_HISTORY
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.features.undo.history.coverage import (
+    AMBIGUOUS_CAUSES,
     ANY_NAMESPACE,
     BEGINNING,
     COVERAGE,
@@ -51,6 +52,8 @@ def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
         own = [gap for gap in ordered if overlaps(gap, period)]
         end = "now" if period.end == FOREVER else format_time(period.end + timedelta(seconds=1))
         causes = "; ".join(dict.fromkeys(gap.cause for gap in own))
+        if any(gap.cause in AMBIGUOUS_CAUSES for gap in own):
+            causes = f"either the API server was unavailable, or {causes}"
         sentences.append(
             f"Deletions from {format_time(period.start)} to {end} may have no copy: {causes}."
         )
@@ -67,10 +70,16 @@ def mention_gaps(context: Context, wanted: HistoryFilter) -> list[str]:
         coverage = read_coverage(context)
     except KubectlError as error:
         return [] if error.is_forbidden else [describe_failed_read(error)]
-    gaps = [*coverage.gaps, *coverage.infer_gaps(context.now - LONGEST_SILENCE)]
-    sentences = describe_gaps(
-        gap for gap in gaps if is_in_namespace(gap, namespace) and gap.end >= since
+    return describe_latest_gaps(
+        coverage, context.now, lambda gap: is_in_namespace(gap, namespace) and gap.end >= since
     )
+
+
+def describe_latest_gaps(
+    coverage: Coverage, now: datetime, is_relevant: Callable[[Gap], bool]
+) -> list[str]:
+    gaps = [*coverage.gaps, *coverage.infer_gaps(now - LONGEST_SILENCE)]
+    sentences = describe_gaps(filter(is_relevant, gaps))
     if earlier := len(sentences[:-_MAX_MENTIONED]):
         sentences[:earlier] = [f"The history has {len(sentences)} gaps. These are the latest:"]
     return sentences

@@ -55,6 +55,11 @@ class HistoryFilter(NamedTuple):
     namespace: str = ""
     names: Sequence[str] = ()
 
+    @property
+    def is_for_all_time(self) -> bool:
+        """Whether it also selects earlier incidents, which must not fail today's `undo`."""
+        return not (self.names or self.since)
+
     def matches_entry(self, entry: HistoryEntry) -> bool:
         return (
             self.by.casefold() in ("", *entry.agents, entry.username.casefold())

@@ -1,7 +1,7 @@
 """Selects deletions with all that they caused, which `recordDeletions: Always` has recorded.
 
-Most of these deletions were deliberate. So one is selected only by its name, by its namespace and
-time together with `--by` or `--all-deletions`, or because a selected deletion caused it.
+Most of these deletions were deliberate. So one is selected only by its name, by its time
+together with `--by` or `--all-deletions`, or because a selected deletion caused it.
 
 The functions raise CountersignError.
 """
@@ -120,15 +120,14 @@ def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) ->
 def _find_causes(
     cascades: Cascades, wanted: HistoryFilter, selected: set[tuple[str, str]]
 ) -> list[HistoryEntry]:
-    """Returns the `selected` deletions, and those that `-n`, `--by` and `--since` match together.
+    """Returns the `selected` deletions, and those that `--by` and `--since` match together.
 
     `selected` has the object's UID and the deleter's username for each deletion. The result is
     empty unless `recordDeletions: Always` has recorded one of them, or one of their effects.
     """
-    has_all_filters = wanted.by and wanted.namespace and wanted.since
     causes = []
     for entry in cascades.deletions.values():
-        is_matched = has_all_filters and entry.always and wanted.matches_entry(entry)
+        is_matched = wanted.by and wanted.since and entry.always and wanted.matches_entry(entry)
         if is_matched or (entry.uid, entry.username) in selected:
             causes.append(entry)
     if not any(entry.always for entry in cascades.expand(causes)):
@@ -151,10 +150,10 @@ def _list_selected_deletions(context: Context, selection: Selection) -> list[His
 
 
 def explain_unselected_deletions(wanted: HistoryFilter, selection: Selection) -> str:
-    """Returns a warning if `--by` matches deletions that also need `-n` and `--since`, or ""."""
-    if not wanted.by or (wanted.namespace and wanted.since):
+    """Returns a warning if `--by` matches deletions that also need `--since`, or ""."""
+    if not wanted.by or wanted.since:
         return ""
     deletions = selection.cascades.deletions.values()
     if not any(entry.always and wanted.matches_entry(entry) for entry in deletions):
         return ""
-    return f"The history has deletions by {wanted.by} that are selected only if you give both -n NAMESPACE and --since TIME. `{format_command('undo')}` lists them."
+    return f"The history has deletions by {wanted.by} that are selected only if you add --since TIME. `{format_command('undo')}` lists them."

@@ -7,6 +7,7 @@ works even if all entries of the selection are evicted.
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
+from itertools import product
 from typing import Final, NamedTuple
 
 from countersign.api.types import DEFAULT_KEEP_DELETED
@@ -15,6 +16,7 @@ from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
+from countersign.features.undo.history.coverage import ANY_NAMESPACE
 from countersign.features.undo.history.entry import ALWAYS, CREATE, DELETE, HistoryEntry
 from countersign.features.undo.history.eviction import (
     BY_NAMESPACE,
@@ -88,8 +90,8 @@ def _list_filtered_periods(
         else:
             yield _Period(DELETIONS, "", user, since)
             yield _Period(UPDATES, "", user, since)
-    if (wanted.by or context.options.all_deletions) and wanted.namespace and wanted.since:
-        yield _Period(ALWAYS, wanted.namespace, wanted.by, wanted.since)
+    if (wanted.by or context.options.all_deletions) and wanted.since:
+        yield _Period(ALWAYS, wanted.namespace or ANY_NAMESPACE, wanted.by, wanted.since)
 
 
 def _list_cascade_periods(
@@ -161,8 +163,9 @@ def _match_periods(context: Context, periods: Iterable[_Period]) -> list[str]:
         return []
     users = set()
     for eviction in parse_evictions(context.reader.read_eviction_times()):
-        for user in (eviction.user.casefold(), ""):
-            since = starts.get((eviction.pool, eviction.namespace, user))
+        namespaces = (eviction.namespace, ANY_NAMESPACE)
+        for namespace, user in product(namespaces, (eviction.user.casefold(), "")):
+            since = starts.get((eviction.pool, namespace, user))
             if eviction.user and since and eviction.newest >= since:
                 users.add(eviction.user)
     return sorted(users)

@@ -3,7 +3,8 @@
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
+from functools import partial
 from typing import Final, NamedTuple
 
 from countersign.cli.kubectl import KubectlError
@@ -13,17 +14,19 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.coverage import (
     describe_failed_read,
     describe_gaps,
+    describe_latest_gaps,
     is_in_namespace,
     read_coverage,
 )
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.select.evictions import LONGEST_RELEASE
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.unrecorded import is_always_recorded
+from countersign.features.undo.cli.verify.unrecorded import select_unrecorded
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.coverage import (
     ANY_NAMESPACE,
+    BEGINNING,
     FOREVER,
     LONGEST_SILENCE,
     Coverage,
@@ -59,8 +62,15 @@ def find_missed_deletions(
     """Also returns whether there is evidence, good or bad, for all of the selection's time."""
     selected = [change.entry for change in plan.changes if change.selected]
     windows = list(_list_windows(wanted, selection, selected))
+    if wanted.is_for_all_time:
+        pending = (change.entry for step in plan.steps for change in step.changes)
+        windows = [
+            _build_window(entry, entry.at - LONGEST_PRUNE, entry.at + LONGEST_PRUNE)
+            for entry in pending
+        ]
+    warned = list(_list_windows_for_warnings(wanted, plan))
     copies = [entry for entry in selected if entry.always]
-    if not (windows or copies):
+    if not (windows or warned or copies):
         return [], False
     try:
         coverage = read_coverage(context)
@@ -73,9 +83,23 @@ def find_missed_deletions(
         return [], False
     windows = _select_recorded(context, plan, windows)
     remedy = "Objects may be missing, so compare the result with your own manifests or backups."
+    if not wanted.names:
+        remedy += " If the accident began after that gap, give its time with --since."
     findings = [
         UndoFinding("", FindingCause.MAY_BE_MISSED, sentence, remedy, is_failure=True)
         for sentence in describe_gaps(_wait_for_gaps(context, coverage, windows))
+    ]
+    others = describe_latest_gaps(
+        coverage, context.now, lambda gap: _is_within(warned, gap) and not _is_within(windows, gap)
+    )
+    remedy = "If that time matters, compare the result with your own manifests or backups."
+    if wanted.names:
+        remedy = (
+            "If a newer version was deleted in that time, it is lost, so check the restored one."
+        )
+    findings += [
+        UndoFinding("", FindingCause.MAY_BE_MISSED, f"Warning: {sentence}", remedy)
+        for sentence in others
     ]
     periods = [window.period for window in windows]
     periods += [Period(entry.at, entry.at) for entry in copies]
@@ -111,22 +135,36 @@ def _list_windows(
         # Those times are by a node's clock, and the gaps by the API server's.
         stored = filter(None, (selection.history.stored.get(part.name) for part in parts))
         times += [item.created for item in stored if item.created]
-        period = Period(min(times), max(times) + _LONGEST_PAUSE)
-        yield _Window(entry.place.effective_namespace or ANY_NAMESPACE, period, LONGEST_PRUNE)
+        window = _build_window(entry, min(times), max(times) + _LONGEST_PAUSE)
+        yield window._replace(margin=LONGEST_PRUNE)
+
+
+def _list_windows_for_warnings(wanted: HistoryFilter, plan: Plan) -> Iterator[_Window]:
+    if wanted.is_for_all_time:
+        yield _Window(wanted.namespace or ANY_NAMESPACE, Period(BEGINNING, FOREVER))
+    for step in plan.steps:
+        if wanted.names and step.writes and step.deletions:
+            entry = step.deletions[-1].entry
+            yield _build_window(entry, entry.at, FOREVER)
+
+
+def _build_window(entry: HistoryEntry, start: datetime, end: datetime) -> _Window:
+    return _Window(entry.place.effective_namespace or ANY_NAMESPACE, Period(start, end))
+
+
+def _is_within(windows: Sequence[_Window], gap: Gap) -> bool:
+    return any(window.includes(gap) for window in windows)
 
 
 def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -> list[_Window]:
     names = {window.namespace for window in windows} - {ANY_NAMESPACE}
-    others = {name for name in names if not is_always_recorded(context, plan.history, name)}
+    others = select_unrecorded(context, plan.history, names)
     return [window for window in windows if window.namespace not in others]
 
 
 def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]) -> list[Gap]:
     """A replica may have crashed since its last renewal, and only its next one disproves that."""
-
-    def is_relevant(gap: Gap) -> bool:
-        return any(window.includes(gap) for window in windows)
-
+    is_relevant = partial(_is_within, windows)
     coverage = first
     for _ in range(_POLLS):
         inferred = filter(is_relevant, coverage.infer_gaps(first.renewed))

@@ -1,89 +1,133 @@
 """Finds out whether the user asks for people's deletions in a namespace where none are recorded."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 
 from countersign.api.names import API_ROOT, MANUAL
+from countersign.api.types import ProtectedEnvironment
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment
 from countersign.cli.kubectl import KubectlClient, KubectlError
 from countersign.decision.identify import ActorDirectory, Agent
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.grants import build_user
-from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
-from countersign.features.undo.cli.read.live import get_existing_objects, list_all_pages
+from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Present, Unreadable, get_document
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_string_map
 
 
 def find_unrecorded_namespace(
     context: Context, history: History, wanted: HistoryFilter
 ) -> Iterator[UndoFinding]:
-    """Checks `-n` together with `--all-deletions`, or with a `--by` that names no agent."""
-    namespace = wanted.namespace
-    if wanted.names or not (namespace and (wanted.by or context.options.all_deletions)):
+    """Checks `--all-deletions`, and a `--by` that names no agent and has `-n` or `--since`."""
+    is_for_people = wanted.by or context.options.all_deletions
+    if wanted.names or not (is_for_people and (wanted.namespace or wanted.since)):
         return
+    where = f"namespace {wanted.namespace}" if wanted.namespace else "this cluster"
     try:
-        if _is_recorded(context, history, wanted):
+        has_some, has_all = _find_what_is_recorded(context, history, wanted)
+        if has_all or (wanted.by and _is_agent(context.cluster, wanted.by)):
             return
     except KubectlError as error:
-        description = f"Warning: undo cannot tell whether every deletion in namespace {namespace} is recorded: {error}"
+        description = (
+            f"Warning: undo cannot tell whether every deletion in {where} is recorded: {error}"
+        )
         yield UndoFinding(
             "", FindingCause.NOT_IN_HISTORY, description, is_failure=not error.is_forbidden
         )
         return
+    fact = f"Countersign does not record every deletion in {where}"
+    if has_some:
+        fact = "Warning: in some namespaces, Countersign does not record every deletion"
     yield UndoFinding(
         "",
         FindingCause.NOT_IN_HISTORY,
-        f"Countersign does not record every deletion in namespace {namespace}, so what people or pipelines deleted there may have no copy.",
-        f"Check the namespace against your own manifests or backups. See {MANUAL}operations/undo.md#record-every-deletion",
-        is_failure=True,
+        f"{fact}, so what people or pipelines deleted there may have no copy.",
+        f"Compare what is there with your own manifests or backups. See {MANUAL}operations/undo.md#record-every-deletion",
+        is_failure=not has_some,
     )
 
 
-def is_always_recorded(context: Context, history: History, namespace: str) -> bool:
-    """It is true if that cannot be read."""
-    if namespace in list_unrecorded_namespaces(context.reader.store.own_namespace):
-        return False
-    for entry in history.by_namespace.get(namespace, ()):
-        if entry.always and not (entry.is_beside_approval or entry.is_cluster_copy):
-            return True
+def select_unrecorded(context: Context, history: History, namespaces: set[str]) -> set[str]:
+    """Returns those of the namespaces that are known not to be always recorded."""
+    never = namespaces & list_unrecorded_namespaces(context.reader.store.own_namespace)
+    doubtful = namespaces - never
+    for name in namespaces:
+        for entry in history.by_namespace.get(name, ()):
+            if entry.always and not (entry.is_beside_approval or entry.is_cluster_copy):
+                doubtful.discard(name)
     try:
-        return _has_recording_environment(context.cluster, namespace, in_doubt=True)
+        recording = _list_recording_environments(context.cluster) if doubtful else []
+        return never | _select_uncovered(context.cluster, recording, doubtful, in_doubt=True)
     except KubectlError:
-        return True
+        return never
 
 
-def _is_recorded(context: Context, history: History, wanted: HistoryFilter) -> bool:
-    """The history answers first, since the accident may have deleted the environment too."""
+def _find_what_is_recorded(
+    context: Context, history: History, wanted: HistoryFilter
+) -> tuple[bool, bool]:
+    """Whether the user's deletions are recorded in some of the selected namespaces, and in all.
+
+    The history answers first, since the accident may have deleted the environment too.
+    """
+    cluster = context.cluster
     store = context.reader.store
-    entries = history.list_entries(build_scope([wanted.namespace]))
+    never = list_unrecorded_namespaces(store.own_namespace)
+    entries = history.list_entries(history.scope)
     matching = [entry for entry in entries if wanted.matches_entry(entry) and not entry.undo_run]
     if wanted.by and any(entry.agents for entry in matching):
-        return True
-    if wanted.namespace not in list_unrecorded_namespaces(store.own_namespace):
-        # Without `Always`, a person has entries only if their requests require approval.
-        if any(entry.always or wanted.by for entry in matching if not entry.is_beside_approval):
-            return True
-        if store.is_on and _has_recording_environment(context.cluster, wanted.namespace):
-            return True
-    return bool(wanted.by) and _is_agent(context.cluster, wanted.by)
-
-
-def _has_recording_environment(
-    cluster: KubectlClient, name: str, *, in_doubt: bool = False
-) -> bool:
-    """With `in_doubt`, any selector may have matched a namespace that is gone."""
-    labels = {"kubernetes.io/metadata.name": name}
-    for namespace in get_existing_objects(cluster, "namespaces", [name]):
-        in_doubt = False
-        labels |= get_string_map(namespace, "metadata", "labels")
-    documents = list_all_pages(cluster, f"{API_ROOT}/protectedenvironments")
-    return any(
-        environment.covers_namespace(name, labels) or (in_doubt and name not in environment.exclude)
-        for environment in map(parse_environment, documents)
-        if environment.records_every_deletion
+        return True, True
+    if wanted.namespace in never:
+        return False, False
+    # Without `Always`, a person has entries only if their requests require approval.
+    has_copies = any(
+        entry.always or wanted.by for entry in matching if not entry.is_beside_approval
     )
+    if has_copies and wanted.namespace:
+        return True, True
+    recording = _list_recording_environments(cluster) if store.is_on else []
+    if wanted.namespace:
+        is_covered = not _select_uncovered(cluster, recording, [wanted.namespace])
+        return is_covered, is_covered
+    # The live namespaces would not do, since an unrecorded one may be gone.
+    has_all = any(
+        not _select_uncovered(cluster, recording, set(environment.exclude) - never)
+        for environment in recording
+        if environment.selector.is_empty
+    )
+    return has_copies or bool(recording), has_all
+
+
+def _list_recording_environments(cluster: KubectlClient) -> list[ProtectedEnvironment]:
+    documents = list_all_pages(cluster, f"{API_ROOT}/protectedenvironments")
+    return [found for found in map(parse_environment, documents) if found.records_every_deletion]
+
+
+def _select_uncovered(
+    cluster: KubectlClient,
+    environments: Sequence[ProtectedEnvironment],
+    names: Collection[str],
+    *,
+    in_doubt: bool = False,
+) -> set[str]:
+    """With `in_doubt`, any selector may have matched a namespace that is gone."""
+    uncovered = set(names)
+    places = [ObjectLocation("", "v1", "namespaces", "", name) for name in names]
+    for place, found in try_reading_live_objects(cluster, places).items():
+        if isinstance(found, Unreadable):
+            raise found.error
+        labels = {"kubernetes.io/metadata.name": place.name}
+        labels |= get_string_map(get_document(found), "metadata", "labels")
+        for environment in environments:
+            may_match = in_doubt and place.name not in environment.exclude
+            if environment.covers_namespace(place.name, labels) or (
+                may_match and not isinstance(found, Present)
+            ):
+                uncovered.discard(place.name)
+    return uncovered
 
 
 def _is_agent(cluster: KubectlClient, name: str) -> bool:
