@@ -4,7 +4,7 @@ import pytest
 
 from tests.features.undo.cli._deletions import PRUNE, SHOP, create, delete, delete_namespace
 from tests.features.undo.cli._history import build, build_helm_revision, refer_to
-from tests.support.objects import KIRO
+from tests.support.objects import KIRO, NOW
 
 
 def run_remedy(shop, **options):
@@ -19,7 +19,7 @@ def test_agents_deletion_returns_a_second_time_only_by_name(shop, dry_run):
     shop.delete(key)
     assert shop.undo() == 0
     shop.delete(key, by="")
-    assert (shop.undo(dry_run=dry_run), shop.read(key)) == (1, {})
+    assert (shop.undo(since=NOW, dry_run=dry_run), shop.read(key)) == (1, {})
     assert (run_remedy(shop), shop.read(key)["data"], shop.undo()) == (0, key["data"], 0)
 
 
@@ -63,7 +63,7 @@ def test_scratch_object_and_job_that_its_controller_removed_are_not_missed(shop)
     shop.delete(job)
     assert shop.undo() == 0
     shop.delete(job, by="")
-    assert shop.undo() == 0
+    assert shop.undo(since=NOW) == 0
 
 
 @pytest.mark.parametrize("by", ["erin", KIRO])
@@ -76,7 +76,7 @@ def test_printed_command_restores_the_latest_copy(shop, by):
     if by == KIRO:
         shop.undo()
         shop.delete(key, by="")
-    assert shop.undo() == 1
+    assert shop.undo(since=NOW) == 1
     assert (run_remedy(shop), shop.read(key)["data"]) == (0, {"a": "bmV3"})
 
 
@@ -94,4 +94,16 @@ def test_routine_clean_up_is_no_second_deletion(shop, document, status):
     shop.delete(shop.create(document))
     assert shop.undo() == 0
     shop.delete(document, by="")
-    assert shop.undo() == status
+    assert shop.undo(since=NOW) == status
+
+
+@pytest.mark.parametrize("flags", [{}, {"namespace": "shop"}, {"dry_run": True}])
+def test_object_retired_since_an_earlier_incident_is_only_a_warning(shop, flags):
+    retired = shop.add_deleted_configmap("campaign")
+    assert shop.undo() == 0
+    shop.delete(retired, by="")
+    shop.add_deleted_configmap()
+    assert (shop.undo(**flags), shop.read(retired)) == (0, {})
+    assert "previous state" not in shop.shown
+    [warning] = [line for line in shop.shown.splitlines() if "deleted again" in line]
+    assert (shop.undo(warning.split()[-1]), bool(shop.read(retired))) == (0, True)

@@ -70,8 +70,8 @@ def test_undo_is_reversed_by_its_name_and_not_by_repeating_it(shop):
         {},
         True,
     )
-    assert (shop.undo(), shop.read(SECRET)["data"]) == (1, {"key": "agent's"})
-    assert "shop/settings, because it was deleted again" in shop.shown
+    assert (shop.undo(), shop.read(SECRET)["data"]) == (0, {"key": "agent's"})
+    assert "stays deleted: ConfigMap shop/settings" in shop.shown
 
 
 def test_person_who_undoes_their_own_changes_twice_does_not_reverse_the_first_undo(shop):

@@ -70,6 +70,7 @@ from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
 from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
 from countersign.features.undo.cli.verify.judge import forecast, judge, judge_readiness
+from countersign.features.undo.cli.verify.others import excuse_objects_gone_again
 from countersign.features.undo.cli.verify.outside import find_lost_objects_of_definitions
 from countersign.features.undo.cli.verify.reruns import format_rerun
 from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles, verify_steps
@@ -114,6 +115,7 @@ def undo_changes(
         context = context._replace(records=list_deletion_records(cluster))
         selection = selection._replace(history=context.reader.read(selection.history.scope))
         plan = build_plan(context, selection)
+    plan, retired = excuse_objects_gone_again(wanted, plan)
     plan, may_save = skip_infeasible_steps(context, selection, plan)
     evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
     unrecorded = list(find_unrecorded_namespace(context, plan.history, wanted))
@@ -131,7 +133,7 @@ def undo_changes(
     gaps = find_gaps(selection, plan.steps, context.records, evicted)
     gaps += find_data_left_to_controllers(context, wanted, plan)
     gaps += list_warnings_of_steps(plan)
-    gaps += unrecorded
+    gaps += [*unrecorded, *retired]
     gaps += find_successors_without_copies(cluster, selection, plan)
     gaps += find_lost_objects_of_definitions(plan)
     gaps += find_empty_stateful_sets(context, plan)
@@ -222,7 +224,9 @@ def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
     named = selection.records if selection.kind is SelectionKind.DELETION else ()
     volumes = read_volumes_of(context.cluster, named)
     outages = find_outages(context.cluster, plan.steps, replace=context.options.replace)
-    details = PlanDetails(context.now, context.records, requests, volumes, outages)
+    details = PlanDetails(
+        context.now, context.records, requests, volumes, outages, context.options.dry_run
+    )
     approved = list_approved_requests(context.cluster, {place.name for place in plan.namespaces})
     context.terminal.set_progress("")
     print_plan(context.terminal, selection, plan, details)

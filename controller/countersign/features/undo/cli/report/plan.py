@@ -1,5 +1,6 @@
 """Prints what `undo` is about to do."""
 
+import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
@@ -20,9 +21,11 @@ from countersign.features.undo.cli.report.deletions import (
 )
 from countersign.features.undo.cli.report.values import describe_values, suggest_diffs
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.times import format_time
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.text import format_count
 
@@ -35,6 +38,8 @@ _ADDED: Final = {
 _STOP: Final = "stop and recreate"
 _DELETE_YOURSELF: Final = "delete yourself"
 _HIGHLIGHTED: Final = (UndoAction.STAYS.value, _STOP, _DELETE_YOURSELF)
+_MAX_ROWS: Final = 30
+_MAX_LISTED: Final = 5
 _Row = tuple[str, Sequence[Part]]
 
 
@@ -42,6 +47,8 @@ class _Item(NamedTuple):
     action: str
     name: str
     note: str
+    plain_restore: UndoStep | None = None
+    """Its step, if a long plan may just count it."""
 
 
 class PlanDetails(NamedTuple):
@@ -54,6 +61,7 @@ class PlanDetails(NamedTuple):
     volumes: Mapping[str, JsonObject]
     """The volumes of the one deletion that the user has named."""
     outages: Outages
+    is_dry_run: bool = False
 
 
 def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
@@ -73,7 +81,14 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         summary = _summarize(selection, plan, details)
         terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(items)))])
     elif items:
-        terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(_build_rows(items)))
+        is_long = len(items) > _MAX_ROWS and not details.is_dry_run
+        counted = [item for item in items if is_long and item.plain_restore]
+        listed = [item for item in items if not (is_long and item.plain_restore)]
+        rows = _build_rows([*_count_by_namespace(counted), *listed])
+        terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(rows))
+        if counted:
+            terminal.print_titled_rows([("Notes", list(_group_notes(counted, _MAX_LISTED)))])
+            terminal.print_line("To list every object, add --dry-run.")
     if suggestion := suggest_diffs(plan.steps):
         terminal.print_line(suggestion)
     if plan.has_work and any(cause.always for cause in selection.causes):
@@ -83,7 +98,7 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
 
 def _list_items(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Item]:
     outages = details.outages
-    for step in plan.steps:
+    for step in sorted(plan.steps, key=lambda step: _rank(step.place, plan)):
         is_stopped = step.place in outages.workloads
         if not (is_stopped or step.writes or _is_left_alone(step)):
             continue
@@ -94,15 +109,42 @@ def _list_items(selection: Selection, plan: Plan, details: PlanDetails) -> Itera
             notes.insert(0, "its pods are deleted, so it is down meanwhile")
         if step.place in outages.unchecked:
             notes.append("you must delete any other pods that use it, which undo cannot list")
-        yield _Item(action, plan.names.describe(step.place), "; ".join(filter(None, notes)))
+        plain = step if _is_plain_restore(step, plan) and not is_stopped else None
+        yield _Item(action, plan.names.describe(step.place), "; ".join(filter(None, notes)), plain)
     for pod, claim in sorted(outages.pods.items()):
         note = f"it uses {plan.names.describe(claim)}, so undo prints the command, and waits two minutes for you"
         yield _Item(_DELETE_YOURSELF, f"Pod {pod.namespaced_name}", note)
 
 
+def _rank(place: ObjectLocation, plan: Plan) -> tuple[str, str, str]:
+    """A namespace comes just before its objects."""
+    return place.effective_namespace, place.namespace, plan.names.describe(place)
+
+
+def _is_plain_restore(step: UndoStep, plan: Plan) -> bool:
+    """A privileged object may be one, since plan/consent.py lists them all before it asks."""
+    is_restore = step.action in (UndoAction.RESTORE, UndoAction.FINISH)
+    needs_attention = step.question or step.obstacles or step.place in plan.blockers.doubts
+    return is_restore and bool(step.place.effective_namespace) and not needs_attention
+
+
+def _count_by_namespace(items: Sequence[_Item]) -> Iterator[_Item]:
+    counts: Counter[str] = Counter()
+    direct = defaultdict(list)
+    for item in items:
+        if step := item.plain_restore:
+            counts[step.place.effective_namespace] += 1
+            if _find_direct_deleter(step):
+                direct[step.place.effective_namespace].append(item.name)
+    for namespace, count in counts.items():
+        names = format_truncated_list(direct[namespace], _MAX_LISTED)
+        subject = f"{format_count(count, 'object')} in {namespace}"
+        yield _Item(UndoAction.RESTORE.value, subject, names and f"deleted directly: {names}")
+
+
 def _build_rows(items: Sequence[_Item]) -> Iterator[Sequence[Part]]:
     previous = ""
-    for action, name, note in items:
+    for action, name, note, _ in items:
         yield (
             style_yellow(action) if action in _HIGHLIGHTED else action,
             name,
@@ -111,7 +153,7 @@ def _build_rows(items: Sequence[_Item]) -> Iterator[Sequence[Part]]:
         previous = note
 
 
-def _group_notes(items: Sequence[_Item]) -> Iterator[str]:
+def _group_notes(items: Sequence[_Item], limit: int = sys.maxsize) -> Iterator[str]:
     """Yields a line for each note, with the objects that share it."""
     groups = defaultdict(list)
     for item in items:
@@ -119,7 +161,7 @@ def _group_notes(items: Sequence[_Item]) -> Iterator[str]:
         if note := "; ".join(filter(None, (action, item.note))):
             groups[note].append(item.name)
     for note, names in groups.items():
-        yield f"{', '.join(names)}: {note}"
+        yield f"{format_truncated_list(names, limit)}: {note}"
 
 
 def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
@@ -175,11 +217,16 @@ def _find_separate_deleter(step: UndoStep, selection: Selection) -> str:
     """Returns who has deleted the object by a request of its own, beside the named deletion."""
     if selection.kind is not SelectionKind.DELETION or step.is_claim or not step.deletions:
         return ""
-    deletion = step.deletions[-1]
-    is_target = deletion.entry.uid == selection.records[0].target_uid
-    if is_target or deletion.is_from_operator or deletion.entry.terminating:
+    is_target = step.deletions[-1].entry.uid == selection.records[0].target_uid
+    return "" if is_target else _find_direct_deleter(step)
+
+
+def _find_direct_deleter(step: UndoStep) -> str:
+    """Returns "" if the object went with its owner or its namespace."""
+    if not step.deletions:
         return ""
-    return deletion.entry.author
+    deletion = step.deletions[-1]
+    return "" if deletion.is_from_operator or deletion.entry.terminating else deletion.entry.author
 
 
 def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:

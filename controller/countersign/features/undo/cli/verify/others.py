@@ -14,6 +14,7 @@ from typing import Final
 
 from countersign.cli.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction
@@ -72,6 +73,21 @@ def find_other_deletions(
     if cluster_scoped := _select_absent(context, plan, _list_cluster_deletions(context, plan)):
         yield _offer_cluster_deletions(cluster_scoped)
     yield from _offer_deletions_by_others(context, plan)
+
+
+def excuse_objects_gone_again(wanted: HistoryFilter, plan: Plan) -> tuple[Plan, list[UndoFinding]]:
+    """What an earlier incident's `undo` has restored may have been retired on purpose since."""
+    cause = StepCause.GONE_AGAIN
+    gone = {
+        step.place: note for step in plan.steps for note in step.obstacles if note.cause is cause
+    }
+    if not (gone and wanted.is_for_all_time):
+        return plan, []
+    names = format_truncated_list(sorted(map(plan.names.describe, gone)), _MAX_LISTED)
+    command = format_command("undo", *(name for note in gone.values() for name in note.details[0]))
+    description = f"Warning: what was deleted again after an earlier undo stays deleted: {names}."
+    warning = UndoFinding(names, FindingCause.ALSO_MEANT, description, f"{cause.remedy} {command}")
+    return plan._replace(steps=[step for step in plan.steps if step.place not in gone]), [warning]
 
 
 def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
