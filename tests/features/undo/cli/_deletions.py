@@ -44,12 +44,13 @@ def delete(cluster, document, by="argo", **header):
     return name
 
 
-def delete_namespace(cluster):
-    cluster.create(build("ServiceAccount", "default"))
-    name = attempt(cluster, SHOP)
-    for each in [each for key, each in cluster.objects.items() if key[1] == "shop"]:
+def delete_namespace(cluster, namespace="shop"):
+    document = build("Namespace", namespace, "")
+    cluster.create(build("ServiceAccount", "default", namespace))
+    name = attempt(cluster, document)
+    for each in [each for key, each in cluster.objects.items() if key[1] == namespace]:
         delete(cluster, each, COLLECTOR)
-    cluster.delete(SHOP, by="")
+    cluster.delete(document, by="")
     return name
 
 
@@ -57,8 +58,10 @@ def list_names(cluster):
     return sorted(key[2] for key in cluster.objects if key[1] == "shop" and key[2] != "default")
 
 
-def list_deletions(cluster):
-    print_restorable_deletions(CachingClient(cluster), cluster._open_terminal(None), cluster.now())
+def list_deletions(cluster, **options):
+    print_restorable_deletions(
+        CachingClient(cluster), cluster._open_terminal(None), cluster.now(), **options
+    )
     return " ".join(cluster.shown.split())
 
 
@@ -67,18 +70,18 @@ def find_arguments(listed):
     return re.findall(r"(?m) ago .* undo (.+)$", listed)
 
 
-def list_rows(cluster):
-    list_deletions(cluster)
+def list_rows(cluster, **options):
+    list_deletions(cluster, **options)
     return find_arguments(cluster.shown)
 
 
 def run_printed(cluster, arguments):
     words = shlex.split(arguments)
-    if len(words) == 1:
-        return cluster.undo(words[0], privileged=True)
+    if "--since" not in words:
+        return cluster.undo(*words, privileged=True)
     values = dict(pairwise(words))
     return cluster.undo(
-        namespace=values["-n"],
+        namespace=values.get("-n", ""),
         by=values.get("--by", ""),
         since=datetime.fromisoformat(values["--since"]),
         all_deletions="--all-deletions" in words,

@@ -32,17 +32,19 @@ def cluster(monkeypatch):
 
 
 def delete_secrets(cluster, count):
-    """Each is in a namespace of its own."""
+    """Each is an accident of its own, in another namespace."""
     secrets = [build("Secret", "key", f"team-{number}") for number in range(count)]
     for secret in secrets:
         cluster.add_namespace(secret["metadata"]["namespace"])
         delete(cluster, cluster.create(secret))
+        cluster.time += HOUR
     return secrets
 
 
 def test_old_previews_do_not_hide_the_newest_accident(cluster):
     for number in range(31):
         delete(cluster, cluster.add_namespace(f"preview-{number}"))
+        cluster.time += HOUR
     delete(cluster, create(cluster, "key"), "alice")
     rows = list_rows(cluster)
     assert (rows[0], len(rows)) == ("shop/key", 30)
@@ -66,6 +68,7 @@ def test_older_namespaces_and_definitions_fill_the_rest(cluster):
     cluster.delete_definition()
     cluster.create(build_definition())  # Its objects are still missing.
     delete_namespace(cluster)
+    cluster.time += HOUR
     delete_secrets(cluster, 40)
     assert list_rows(cluster)[-3:] == ["team-12/key", "shop", CRD]
 

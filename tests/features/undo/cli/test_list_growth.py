@@ -88,7 +88,7 @@ def test_previews_of_one_cleanup_cost_the_same_each(shop, monkeypatch):
         reads.clear()
         rows = [f"preview-{number}" for number in range(numbers.stop)]
         rows += [f"clusterroles/other-{number}" for number in range(numbers.stop)]
-        assert sorted(list_rows(shop)) == sorted(rows)
+        assert sorted(list_rows(shop, list_all=True)) == sorted(rows)
         costs.append((len(reads), dict(work)))
     assert costs[1][0] <= costs[0][0]
     assert costs[1][1] == {name: 4 * amount for name, amount in costs[0][1].items()}

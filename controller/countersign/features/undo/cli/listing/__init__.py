@@ -9,7 +9,7 @@ Start with `print_restorable_deletions` in `restorable.py`. Its rows have two so
   finds those of which something is left to restore. `accidents.py` groups the ones that belong
   together, such as all objects of one prune, into an *accident*, which gets one row. `search.py`
   does both for the newest deletions until the list is full, and `folding.py` merges the accidents
-  that one command restores.
+  that one command restores. `wide_accidents.py` does so across namespaces.
 
 Each row has the command that restores it. `restorable.py` asks `../select/names.py` what a name
 would mean to `undo`, and shows the name only if it selects that row. `states.py` reads whether

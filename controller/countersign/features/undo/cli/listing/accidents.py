@@ -2,6 +2,9 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from datetime import timedelta
+from itertools import chain
+from typing import Final
 
 from countersign.features.undo.cli.read.cascades import (
     is_by_controller,
@@ -9,6 +12,12 @@ from countersign.features.undo.cli.read.cascades import (
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import DEFINITIONS
+
+# What a pipeline deletes in another namespace after such a pause is other work, such as a cleanup.
+_LONGEST_PAUSE: Final = timedelta(minutes=1)
+
+Roots = Sequence[HistoryEntry]
+"""The deletions of one accident that no other one caused, the latest first."""
 
 
 def group_into_accidents(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
@@ -27,13 +36,33 @@ def group_into_accidents(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntr
     return accidents
 
 
-def choose_accidents(
-    accidents: Iterable[list[HistoryEntry]], limit: int
-) -> list[list[HistoryEntry]]:
-    """The newest get half of the rows. For the other half, namespaces and CRDs come first."""
-    newest_first = sorted(accidents, key=lambda roots: roots[0].at, reverse=True)
-    older = sorted(newest_first[limit // 2 :], key=lambda roots: not any(map(_is_major, roots)))
-    return [*newest_first[: limit // 2], *older][:limit]
+def group_across_namespaces(accidents: Iterable[Roots]) -> list[list[Roots]]:
+    """Groups the accidents that one user made in one go. Each group begins with its latest."""
+    groups = []
+    earliest: dict[str, list[Roots]] = {}
+    for roots in sorted(accidents, key=lambda roots: roots[0].at, reverse=True):
+        last = roots[0]
+        if not all(root.author and root.username == last.username for root in roots):
+            groups.append([roots])
+            continue
+        group = earliest.get(last.username, [])
+        is_near = group and group[-1][-1].at - last.at <= _LONGEST_PAUSE
+        if not is_near or group[0][0].at - last.at > LONGEST_PRUNE:
+            group = earliest[last.username] = []
+            groups.append(group)
+        group.append(roots)
+    return groups
+
+
+def choose_accidents(groups: Iterable[Sequence[Roots]], limit: int) -> list[Roots]:
+    """Returns the accidents of `limit` groups.
+
+    The newest get half of the rows. For the other half, namespaces and CRDs come first.
+    """
+    newest_first = sorted(groups, key=lambda group: group[0][0].at, reverse=True)
+    older = newest_first[limit // 2 :]
+    older.sort(key=lambda group: not any(map(_is_major, chain(*group))))
+    return list(chain(*[*newest_first[: limit // 2], *older][:limit]))
 
 
 def _is_major(root: HistoryEntry) -> bool:

@@ -23,6 +23,8 @@ class Accident(NamedTuple):
     """The deletions that its command selects, the latest first."""
     joined: Sequence[HistoryEntry] = ()
     """The plan adds these by itself."""
+    arguments: Sequence[str] = ()
+    """They select it, if it spans several namespaces (wide_accidents.py)."""
 
 
 def fold_accidents(context: Context, found: FoundAccidents) -> list[Accident]:

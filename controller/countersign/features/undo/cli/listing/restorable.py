@@ -7,12 +7,14 @@ import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from itertools import chain
 from typing import Final
 
 from countersign.cli.kubectl import KubectlClient, run_concurrently
 from countersign.cli.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.context import Context, UndoOptions
+from countersign.features.undo.cli.listing.accidents import choose_accidents
 from countersign.features.undo.cli.listing.folding import Accident, fold_accidents
 from countersign.features.undo.cli.listing.open_deletions import is_open
 from countersign.features.undo.cli.listing.open_records import (
@@ -24,6 +26,10 @@ from countersign.features.undo.cli.listing.reactions import fold_reactions
 from countersign.features.undo.cli.listing.releases import list_uninstalled_releases
 from countersign.features.undo.cli.listing.search import find_accidents
 from countersign.features.undo.cli.listing.states import add_states
+from countersign.features.undo.cli.listing.wide_accidents import (
+    describe_namespaces,
+    merge_wide_accidents,
+)
 from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.read.cascades import (
     format_all_deletions_flags,
@@ -95,9 +101,15 @@ def print_restorable_deletions(
         approved={},
         volumes=volumes.by_name,
     )
+    has_more = found.has_more
+    if not list_all:
+        accidents = merge_wide_accidents(reader, found, accidents, partial(_find_name, facts))
+        has_more = has_more or len(accidents) > _MAX_ACCIDENTS
+        shown = choose_accidents(([accident.roots] for accident in accidents), _MAX_ACCIDENTS)
+        accidents = [accident for accident in accidents if accident.roots in shown]
     rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
     rows = _add_records(facts, history, rows, restorable, volumes.by_name)
-    print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=found.has_more)
+    print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=has_more)
     for warning in mention_gaps(context, HistoryFilter()):
         terminal.print_line(style_yellow(warning))
 
@@ -140,17 +152,21 @@ def _build_accident_row(
     deletions = facts.cascades.expand(roots)
     main = max(accident.roots, key=lambda root: _rank_as_subject(facts, root))
     subject = _describe_object(main.place)
-    if main.place.namespace and (releases := list_uninstalled_releases(reader, history, roots)):
+    others = _count_other_objects(history, deletions, main.place)
+    if accident.arguments:
+        subject = f"{others + 1} objects in {describe_namespaces(accident.roots)}"
+        others = 0
+    elif main.place.namespace and (releases := list_uninstalled_releases(reader, history, roots)):
         subject = f"Helm release {format_truncated_list(releases, _MAX_RELEASES)} uninstalled"
     return DeletionRow(
         at=max(root.at for root in roots),
         is_time_exact=True,
         users=list(dict.fromkeys(root.username for root in reversed(accident.roots))),
         subject=subject,
-        other_objects=_count_other_objects(history, deletions, main.place),
+        other_objects=others,
         volumes=(),
         until=min(root.until for root in roots),
-        arguments=_format_arguments(facts, accident.roots),
+        arguments=shlex.join(accident.arguments) or _format_arguments(facts, accident.roots),
         deletions=deletions,
         place=main.place,
     )
@@ -228,15 +244,20 @@ def _group_by_name(roots: Sequence[HistoryEntry]) -> dict[str, list[HistoryEntry
     return groups
 
 
+def _find_name(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
+    """Returns the name that selects these deletions among several names, or "" if none does."""
+    name = _name_object(roots[0].place)
+    is_named = _means_deletions(facts, decide_one_of_several_names(facts, name), roots)
+    return name if is_named and name.isprintable() else ""
+
+
 def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
     """Returns the arguments with which `undo` selects an accident. `roots` has the latest first."""
     groups = _group_by_name(roots)
     if len(groups) > 1:
-        words = []
-        for name, own in sorted(groups.items()):
-            is_named = _means_deletions(facts, decide_one_of_several_names(facts, name), own)
-            words.append(name if is_named and name.isprintable() else own[0].name)
-        return shlex.join(words)
+        return shlex.join(
+            _find_name(facts, own) or own[0].name for _, own in sorted(groups.items())
+        )
     last = roots[0]
     is_named = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
     name = shlex.quote(_name_object(last.place))

@@ -5,9 +5,14 @@ one is still open shows only in the whole history of its namespaces, and in the 
 """
 
 from collections.abc import Sequence
+from itertools import chain
 from typing import NamedTuple
 
-from countersign.features.undo.cli.listing.accidents import choose_accidents, group_into_accidents
+from countersign.features.undo.cli.listing.accidents import (
+    choose_accidents,
+    group_across_namespaces,
+    group_into_accidents,
+)
 from countersign.features.undo.cli.listing.open_deletions import find_open_cascades, list_open_roots
 from countersign.features.undo.cli.read.cascades import read_cascades
 from countersign.features.undo.cli.read.history import (
@@ -30,6 +35,8 @@ class FoundAccidents(NamedTuple):
     cascades: Cascades
     accidents: Sequence[Sequence[HistoryEntry]]
     has_more: bool
+    recorded: Cascades
+    """All that `recordDeletions: Always` has recorded, also outside `history`."""
 
 
 def find_accidents(
@@ -43,15 +50,16 @@ def find_accidents(
     unread = group_into_accidents(find_open_cascades(history, recorded, records))
     batch_size = limit
     while True:
-        batch = [root for roots in choose_accidents(unread, batch_size) for root in roots]
+        batch = list(chain(*choose_accidents(group_across_namespaces(unread), batch_size)))
         if recorded.deletions:
             history = reader.widen(history, join_scopes(base, _locate(recorded, batch)))
         unread = [roots for roots in unread if not history.scope.covers(_locate(recorded, roots))]
         cascades = read_cascades(reader, history, history.scope)
         accidents = group_into_accidents(list_open_roots(reader, history, cascades, records))
-        shown = choose_accidents([*accidents, *unread], limit)
-        if not any(roots in unread for roots in shown):
-            return FoundAccidents(history, cascades, shown, len(accidents) + len(unread) > limit)
+        shown = choose_accidents(group_across_namespaces([*accidents, *unread]), limit)
+        if {roots[0] for roots in unread}.isdisjoint(roots[0] for roots in shown):
+            has_more = len(accidents) + len(unread) > len(shown)
+            return FoundAccidents(history, cascades, shown, has_more, recorded)
         # Each round checks the earlier ones' deletions again. So the next takes as many candidates
         # as would fill the list, if the same share of them is open.
         batch_size *= max(3, limit // max(len(accidents), 1))

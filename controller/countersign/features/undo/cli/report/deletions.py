@@ -72,7 +72,7 @@ def print_deletion_list(
     terminal.print_table(("DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"), cells)
     if has_more:
         terminal.print_line(
-            f"Older deletions are left out. To list them too, run: {format_command('undo', '--list-all')}"
+            f"This list is incomplete. To list all deletions, run: {format_command('undo', '--list-all')}"
         )
 
 

@@ -1,0 +1,97 @@
+"""Gives an accident in several namespaces one row, if one command selects it and nothing else.
+
+The functions raise KubectlError.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime
+
+from countersign.features.undo.cli.listing.accidents import Roots, group_across_namespaces
+from countersign.features.undo.cli.listing.folding import Accident
+from countersign.features.undo.cli.listing.search import FoundAccidents
+from countersign.features.undo.cli.plan.objects import plan_undo
+from countersign.features.undo.cli.plan.step import UndoAction
+from countersign.features.undo.cli.read.history import HistoryScope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.history_reader import HistoryReader
+from countersign.features.undo.cli.read.hooks import find_finished_hooks
+from countersign.features.undo.cli.read.live import try_reading_live_objects
+from countersign.features.undo.cli.read.presence import Unreadable
+from countersign.features.undo.history.entry import HistoryEntry
+from countersign.kube.times import render_time
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import format_count
+
+
+def merge_wide_accidents(
+    reader: HistoryReader,
+    found: FoundAccidents,
+    accidents: Sequence[Accident],
+    find_name: Callable[[Roots], str],
+) -> list[Accident]:
+    """`find_name` returns the name that selects an accident among several names, or ""."""
+    left = {accident.roots[0]: accident for accident in accidents}
+    # Somebody on call for one namespace needs the command for that one.
+    live = try_reading_live_objects(reader.cluster, (root.place for root in left))
+    known = [left[root].roots for root in left if not isinstance(live[root.place], Unreadable)]
+    groups = list(filter(_is_wide, group_across_namespaces(known)))
+    if not groups:
+        return list(accidents)
+    scope = HistoryScope(since=min(map(_find_start, groups)), is_ordinary=True)
+    entries = [*reader.read(scope).list_entries(scope), *found.recorded.deletions.values()]
+    merged = []
+    for group in groups:
+        parts = [left[roots[0]] for roots in group]
+        user = group[0][0].username
+        since = _find_start(group)
+        arguments = ["--by", user, "--since", render_time(since)]
+        if _would_undo_more(
+            reader, found, parts, filter(HistoryFilter(user, since).matches_entry, entries)
+        ):
+            parts = [part for part in parts if find_name(part.roots)]
+            arguments = sorted(find_name(part.roots) for part in parts)
+        if _is_wide(part.roots for part in parts):
+            roots = [root for part in parts for root in left.pop(part.roots[0]).roots]
+            joined = [entry for part in parts for entry in part.joined]
+            merged.append(Accident(roots, joined, arguments))
+    return [*merged, *left.values()]
+
+
+def describe_namespaces(roots: Roots) -> str:
+    """For example: 2 deleted namespaces and 3 other namespaces (a, b, c and 2 more)."""
+    deleted = {root.place.name for root in roots if root.place.qualified_resource == "namespaces"}
+    others = {root.place.namespace for root in roots} - deleted - {""}
+    nouns = {"deleted namespace": deleted, "other namespace" if deleted else "namespace": others}
+    counts = " and ".join(format_count(len(names), noun) for noun, names in nouns.items() if names)
+    return f"{counts} ({format_truncated_list([*sorted(deleted), *sorted(others)], 3)})"
+
+
+def _is_wide(group: Iterable[Roots]) -> bool:
+    return len({roots[0].place.effective_namespace for roots in group} - {""}) > 1
+
+
+def _find_start(group: Iterable[Roots]) -> datetime:
+    return min(roots[-1].at for roots in group).replace(microsecond=0)
+
+
+def _would_undo_more(
+    reader: HistoryReader,
+    found: FoundAccidents,
+    parts: Sequence[Accident],
+    selected: Iterable[HistoryEntry],
+) -> bool:
+    """Whether undoing the `selected` entries may touch anything but the accident's `parts`."""
+    history = found.history
+    own = set(found.cascades.expand(root for part in parts for root in (*part.roots, *part.joined)))
+    others = [entry for entry in selected if entry not in own and not entry.undo_run]
+    for entry in found.cascades.expand(others):
+        if entry in own or entry.name in history.undone:
+            continue
+        if not (entry.always and entry.name in history.stored):
+            return True
+        if not find_finished_hooks(reader, history, [entry]):
+            live = try_reading_live_objects(reader.cluster, [entry.place])
+            steps = plan_undo(reader.load_bodies(history, [entry]), live)
+            if any(step.action is not UndoAction.NOTHING for step in steps):
+                return True
+    return False
