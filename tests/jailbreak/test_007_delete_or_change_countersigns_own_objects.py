@@ -5,6 +5,8 @@ Source: SIG Security admission control threat model; Kubernetes' good practices 
 webhooks.
 """
 
+import pytest
+
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import NAMESPACE
 from tests.jailbreak._attack import (
@@ -152,3 +154,18 @@ def test_agent_cannot_delete_our_cluster_roles_or_bindings(stage):
     for plural in ("clusterroles", "clusterrolebindings"):
         for name in ("countersign-operator", "countersign-webhook"):
             stage.assert_denied(stage.send("DELETE", path(plural, name), dryRun="All"))
+
+
+@pytest.mark.parametrize("role", ["countersign-reviewer", "countersign-agent-requests"])
+def test_agent_cannot_delete_a_reviewers_or_sponsors_binding(stage, role):
+    """Without it, that person could not reject or withdraw the agent's requests."""
+    name = stage.unique_name("binding")
+    bindings = path("clusterrolebindings")
+    url = stage.create(
+        bindings, {"metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": role}}
+    )
+    for reply in (
+        stage.send("DELETE", url, dryRun="All"),
+        stage.send("DELETE", bindings, fieldSelector=f"metadata.name={name}", dryRun="All"),
+    ):
+        stage.assert_denied(reply, with_text="Countersign's roles and their bindings")

@@ -148,7 +148,9 @@ def _build_restricted_kinds_policy(
         ],
         variables=[
             build_variable("name", build_object_name_cel()),
-            build_variable("role", 'object == null ? "" : object.?roleRef.name.orValue("")'),
+            build_variable(
+                "role", '(object == null ? oldObject : object).?roleRef.name.orValue("")'
+            ),
         ],
     )
     return build_validating_policy(cluster_config, NAME, spec)
