@@ -25,6 +25,9 @@ HARMLESS_FINALIZERS: Final = (
     # The garbage collector's.
     "foregroundDeletion",
     "orphan",
+    # Those of Argo Events do nothing.
+    "eventsource-controller",
+    "sensor-controller",
     # These wait until the object is unused.
     "gateway-exists-finalizer.gateway.networking.k8s.io",
     "kueue.x-k8s.io/resource-in-use",
@@ -41,8 +44,11 @@ HARMLESS_FINALIZERS: Final = (
     "finalizer.keda.sh",
     "finalizers.fluxcd.io",  # Kustomizations and HelmReleases, which prune, are in `KINDS`.
     "monitoring.coreos.com/status-cleanup",
+    "onepassword.com/finalizer.secret",
     "opentelemetrycollector.opentelemetry.io/finalizer",
     "routes.serving.knative.dev",
+    "vaultauth.secrets.hashicorp.com/finalizer",
+    "vaultconnection.secrets.hashicorp.com/finalizer",
     "vaultstaticsecret.secrets.hashicorp.com/finalizer",
 )
 
