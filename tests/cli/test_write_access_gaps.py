@@ -89,6 +89,25 @@ def test_doctor_fails_and_names_a_grant_to_anonymous_users(subject, namespace):
     assert f"RoleBinding/{subject['name']}-pods" in detail
 
 
+@pytest.mark.parametrize("subject", [ANONYMOUS, EVERYBODY])
+@pytest.mark.parametrize(
+    ("verb", "resource", "group"),
+    [
+        ("create", "tokencredentialrequests", "login.concierge.pinniped.dev"),
+        ("create", "whoamirequests", "identity.concierge.example.com"),
+    ],
+)
+def test_login_grant_is_no_bypass(subject, verb, resource, group):
+    [finding] = check(*PODS, *grant(subject, verb, resource, group=group))
+    assert finding.state is FindingState.OK
+
+
+def test_anonymous_write_of_an_unknown_kind_fails_but_the_advice_spares_logins():
+    [finding] = check(*grant(ANONYMOUS, "create", "things", group="example.com"))
+    assert finding.state is FindingState.FAILED
+    assert "unless people need them to log in" in finding.remedy
+
+
 HARMLESS = {
     "an anonymous reader": grant(ANONYMOUS, "get", "configmaps", "shop"),
     "a role only there": grant(KIRO, "create", "*", "shop", "*")

@@ -39,7 +39,10 @@ _CLUSTER_RBAC: Final = RbacPermission(RBAC, ("clusterrolebindings", "clusterrole
 _INDIRECT_BYPASSES: Final = frozenset(bypass.name for bypass in BYPASSES if not bypass.direct)
 # Common writes that need no access. RBAC does not say which kinds are namespaced, so others count.
 _EXEMPT_GROUPS: Final = frozenset({AUTHENTICATION, "authorization.k8s.io", CERTIFICATES, GROUP})
-_EXEMPT_RESOURCES: Final = frozenset({"events", "nodes", "nodes/status"})
+_EXEMPT_RESOURCES: Final = frozenset(
+    {"events", "nodes", "nodes/status"}
+    | {"tokencredentialrequests", "whoamirequests"}  # Pinniped's login, whose API groups can vary
+)
 
 
 def check_write_access(
@@ -79,7 +82,7 @@ def check_write_access(
             gaps.append(f"{agent.name}: {gap}")
     if gaps:
         message = f"These agents may be able to bypass agentWrites in environment {names}, and write there without approval:"
-        remedy = "remove the permissions named above. Give each agent its own ServiceAccount, with permissions only where it works: kubectl countersign add agent NAME -n NAMESPACE"
+        remedy = "remove the permissions named above, unless people need them to log in or out. Give each agent its own ServiceAccount, with permissions only where it works: kubectl countersign add agent NAME -n NAMESPACE"
         yield Finding(FindingState.FAILED, message, remedy, tuple(gaps), bypass=True)
     else:
         message = f"The agents' permissions show no bypass of agentWrites in environment {names}."
