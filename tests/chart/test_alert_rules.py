@@ -154,9 +154,13 @@ def test_a_failed_scrape_does_not_repeat_a_lockdown_or_break_glass(assert_firing
     assert_firing(dict.fromkeys(gauges, "1x59 stale 1x59"), "LockedDown", "GlassBroken")
 
 
-def test_only_new_skips_of_the_history_fire(assert_firing):
-    assert_firing({SKIPPED: "1x59 2x60"}, "HistorySkipped")
-    assert_firing({SKIPPED: "1x59 stale 1x59", SKIPPED.replace("history", "label"): "0+1x120"})
+@pytest.mark.parametrize("suffixes", [["_count"], ["_count", "_total"], ["_total"]])
+def test_only_new_skips_of_the_history_fire(assert_firing, suffixes):
+    series = [SKIPPED.replace("_count", suffix) for suffix in suffixes]
+    assert_firing(dict.fromkeys(series, "_x60 1x60"), "HistorySkipped")
+    assert_firing(dict.fromkeys(series, "1x59 2x60"), "HistorySkipped")
+    others = {name.replace("history", "label"): "0+1x120" for name in series}
+    assert_firing(dict.fromkeys(series, "1x59 stale 1x59") | others)
 
 
 def test_keys_that_last_longer_than_14_days_fire_nothing(assert_firing):

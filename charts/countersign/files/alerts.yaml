@@ -62,11 +62,15 @@ groups:
       runbook: docs/operations.md#countersignhistoryunwritable
   - alert: CountersignHistorySkipped
     # A series begins with its first failure, which increase() does not see.
+    # Kubernetes 1.38 deprecates the name that ends in _count.
     expr: |-
       sum by (name) (
         increase(apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev"}[15m]) > 0
         or (apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev"}
           unless last_over_time(apiserver_admission_webhook_fail_open_count[1h] offset 15m))
+        or increase(apiserver_admission_webhook_fail_open_total{name=~".+[.]history[.]kube-countersign[.]dev"}[15m]) > 0
+        or (apiserver_admission_webhook_fail_open_total{name=~".+[.]history[.]kube-countersign[.]dev"}
+          unless last_over_time(apiserver_admission_webhook_fail_open_total[1h] offset 15m))
       ) > 0
     labels: {severity: warning}
     annotations:
