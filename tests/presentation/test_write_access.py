@@ -133,6 +133,12 @@ def test_ended_access_reads_the_same_everywhere(access, end, words):
         assert f"{GRANTED} {words}" in text
 
 
+def test_ended_access_does_not_name_a_reviewer_who_approved_after_it_began(access):
+    access.read(30 * MINUTE)
+    assert access.story.sign(access.name, "carol").allowed
+    assert access.expire()["status"]["message"].startswith(GRANTED)
+
+
 def test_access_that_ended_with_its_reviewers_key_stays_on_record(access):
     access.story.update_spec("reviewers", "bob", keys=[])
     story = f"{GRANTED} It ended at 2026-11-22 12:01:00 UTC, because its approvals"

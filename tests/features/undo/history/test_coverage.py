@@ -112,6 +112,23 @@ def test_nothing_is_stored_unless_deletions_are_always_recorded(harness):
     assert EVIDENCE not in harness.world.objects
 
 
+def test_gap_that_is_reported_during_a_renewal_is_stored_by_the_next(pods, monkeypatch):
+    api = pods.first._store._api
+    replace = api.replace
+
+    async def report_and_replace(*arguments, **options):
+        pods.first.report_gap(STALL)
+        return await replace(*arguments, **options)
+
+    during = pods.run(1) + SECOND
+    with monkeypatch.context() as patch:
+        patch.setattr(api, "replace", report_and_replace)
+        run_sync(pods.first.renew())
+    assert pods.find_causes(during) == set()
+    pods.run(5)
+    assert pods.find_causes(during) == {STALL}
+
+
 def test_new_installation_has_no_gap_before_its_webhook_starts(harness):
     pods = Processes(harness, CURRENT)
     pods.operator.api.failing[HEARTBEAT] = UNANSWERED

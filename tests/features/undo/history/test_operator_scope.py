@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.features.undo.history.operator_scope import OperatorScope
 from countersign.kube.api import ApiError
 from countersign.kube.times import render_time
 from countersign.policies.objects import AdmissionObject, get_collection_path
@@ -119,3 +120,14 @@ def test_nothing_is_recorded_beside_a_disk_where_no_environment_asks_for_copies(
     assert database.list_recorders()
     harness.story.update_spec("protectedenvironments", "default", **spec)
     assert not database.list_recorders()
+
+
+@pytest.mark.parametrize("place", ["kube-system", SITE.namespace, STORE])
+def test_nothing_is_recorded_beside_a_disk_in_a_system_namespace(harness, monkeypatch, place):
+    async def find_namespaces(*_):
+        return frozenset({"payments", place})
+
+    monkeypatch.setattr(OperatorScope, "update", find_namespaces)
+    database = Database(harness)
+    assert database.list_recorders() == ["operators"]
+    assert not database.list_recorders(place=place)
