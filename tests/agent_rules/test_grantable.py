@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from countersign.agent_rules.deletion_triggers import list_rules
-from countersign.agent_rules.grantable import GRANTABLE
 from countersign.api.pod_kinds import POD_CREATING_KINDS
 from countersign.api.types import GroupResource, Profile, Suspension
 from countersign.policies import agent_label
@@ -17,6 +16,7 @@ from countersign.rbac.privileged_accounts import (
 from tests.controlplane.paths import ROOT
 from tests.policies._cluster import DEFAULT, SITE
 from tests.support.agent_rules import compile_admission_objects
+from tests.support.grantable import GRANTABLE
 from tests.support.objects import NOW, build_identity
 from tests.support.permissions import build_rbac_rule
 

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator
 import yaml
 
 from countersign.agent_rules.deletion_triggers import list_rules
-from countersign.agent_rules.grantable import GRANTABLE
 from countersign.api.data_owners import DATA_OWNERS, NAMESPACE_OWNER_KINDS
 from countersign.api.deletion_triggers import ANY, DELETION_TRIGGERS
 from countersign.api.finalizers import HARMLESS_FINALIZERS
@@ -29,6 +28,7 @@ from tests.docs.pages import make_anchor
 from tests.docs.resources import render_resource_pages
 from tests.jailbreak._attack import Answer, Attack, Profile
 from tests.support import daily, jobs
+from tests.support.grantable import GRANTABLE
 
 _SEVERITIES = ("critical", "warning", "info")
 BLOCKED_BY_DEFAULT = "Blocked with the default settings"

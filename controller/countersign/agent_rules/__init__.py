@@ -19,7 +19,4 @@ The longer conditions and the evaluators have one file for each subject:
   record, and `pod_security.py` a namespace's Pod Security labels.
 - `deployers.py` covers Flux and Argo CD. The files whose names begin with `deployer_` detect which
   writes have an effect, and word the denials.
-
-`grantable.py` decides nothing. It lists the restricted permissions that an agent may still grant,
-for a test and for the manual.
 """

@@ -123,7 +123,7 @@ _RESTRICTED_CLUSTER_RESOURCES: Final = {
 def _list_restricted_writes() -> Iterator[RbacPermission]:
     """Further writes that agent rules or admission policies deny only to agents.
 
-    An agent could otherwise grant them to an account that it controls. agent_rules/grantable.py
+    An agent could otherwise grant them to an account that it controls. tests/support/grantable.py
     lists those that are left out.
     """
     for group, resources in _RESTRICTED_CLUSTER_RESOURCES.items():
