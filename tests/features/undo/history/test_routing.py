@@ -146,6 +146,17 @@ def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
     assert list_called_webhooks(configuration, replace(sent, user="alice@example.com")) == []
 
 
+@pytest.mark.parametrize("policy", ["Ignore", "Fail"])
+def test_agents_deletion_outwaits_a_stall_that_is_too_short_for_a_gap(policy):
+    shards = split_identities_into_cel_shards(IDENTITIES).shards
+    arguments = (SITE, [*shards, *shards], ["apps"], ApprovedDeletionTargets())
+    entries = build_history_webhooks(
+        *arguments, path="/", protects_from_people=False, agents_failure_policy=policy
+    )
+    timeouts = [entry["timeoutSeconds"] for entry in entries if entry["name"].startswith("agents-")]
+    assert timeouts == [10, 10]
+
+
 def test_failure_policy_changes_only_the_entries_of_agents():
     shards = split_identities_into_cel_shards(IDENTITIES).shards
     arguments = (SITE, shards, ["apps", "kube-countersign.dev"], ApprovedDeletionTargets())

@@ -113,7 +113,7 @@ _DEPLOYER_KEYS: Final = (
 """The labels and annotations by which Helm, Argo CD and Flux track their objects."""
 _IS_TERMINATING: Final = "has(oldObject.metadata.deletionTimestamp)"
 _WRITES: Final = ("CREATE", "UPDATE")
-# Seconds. An agent's deletion is denied if its copy is late, so it gets longer than other writes.
+# Seconds.
 _DELETION_TIMEOUT: Final = 5
 BURST_TIMEOUT: Final = 10
 NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", "!request.?dryRun.orValue(false)")
@@ -214,7 +214,7 @@ def build_history_webhooks(
                 f"agents-{index}",
                 deleted,
                 shard.match_except_controllers_cel,
-                timeoutSeconds=_DELETION_TIMEOUT,
+                timeoutSeconds=BURST_TIMEOUT,  # It must outlast any stall that leaves no gap.
             )
         )
         entries.append(
