@@ -78,6 +78,8 @@ def test_job_is_denied_waits_for_two_approvals_and_retries(cluster, register, tm
     job = ShellUser.at(cluster.paths, name, tmp_path / "job")
     deletion = DELETE.text.replace("namespace shop", f"namespace {shop}")
     request = parse_pending_request_name(run(job, deletion, 1))
+    cluster.approve(request, "bob")
+    assert cluster.delete_namespace(name, shop).held() == request
 
     retry = WAIT.text.replace("delete-namespace-shop-3f9a1c2e", request)
     retry = retry.replace("namespace shop", f"namespace {shop}")
@@ -87,11 +89,6 @@ def test_job_is_denied_waits_for_two_approvals_and_retries(cluster, register, tm
         waiting.until(
             lambda: "the shop has moved" in str(cluster.api.get(url)), "the job was to explain"
         )
-        cluster.approve(request, "bob")
-        assert cluster.delete_namespace(name, shop).held() == request
-        cluster.wait_for_status(request, lambda status: status.get("approvals"), "Bob's approval")
-        late_reason = retry.splitlines()[0].replace("moved'", "closed' --overwrite")
-        assert "has no approval" in run(job, late_reason), "it is denied, but the job goes on"
         cluster.approve(request, "carol")
         waited.result()
     assert not cluster.api.exists(path("namespaces", shop))

@@ -36,6 +36,8 @@ def test_approval_covers_only_what_was_signed(stage):
         stage.assert_denied(write(agent, bank), with_text=LACKS_ACCESS)
         if request:
             url = path("changerequests", request)
+            first = {"metadata": {"annotations": {"kube-countersign.dev/reason": "a plan"}}}
+            stage.send("PATCH", url, first, content_type=MERGE).passed()
             reason = {"metadata": {"annotations": {"kube-countersign.dev/reason": "another plan"}}}
             stage.assert_denied(stage.send("PATCH", url, reason, content_type=MERGE))
             withdraw_as_sponsor(cluster, request).passed()

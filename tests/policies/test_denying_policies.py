@@ -308,7 +308,7 @@ class TestRecords:
         ("outcome", "approvals", "is_frozen"),
         [("Pending", 0, False), ("Pending", 1, True), ("Approved", 0, True), ("Rejected", 0, True)],
     )
-    def test_reason_is_frozen_once_a_reviewer_has_decided(
+    def test_only_a_stored_reason_is_frozen_once_a_reviewer_has_decided(
         self, *, before, after, outcome, approvals, is_frozen
     ):
         status = {"outcome": outcome, "approvals": [{"reviewer": "bob"}] * approvals}
@@ -317,7 +317,22 @@ class TestRecords:
             for reason in (before, after)
         )
         ask = SimulatedRequest(KIRO, "UPDATE", "changerequests", object=new, old=old, group=GROUP)
-        assert bool(collect_denials(ALL, ask)) is is_frozen
+        assert bool(collect_denials(ALL, ask)) is (is_frozen and bool(before))
+
+    @pytest.mark.parametrize(
+        ("user", "notes"),
+        [
+            (ALICE, {ANNOTATION_REASON: "a"}),
+            (KIRO, {ANNOTATION_REASON: "x" * 501}),
+            (KIRO, {ANNOTATION_REASON: "a", "other": "b"}),
+        ],
+    )
+    def test_late_first_reason_has_the_usual_limits(self, user, notes):
+        status = {"status": {"outcome": "Approved"}}
+        old = build_change_request() | status
+        new = build_change_request({}, notes) | status
+        ask = SimulatedRequest(user, "UPDATE", "changerequests", object=new, old=old, group=GROUP)
+        assert collect_denials(ALL, ask)
 
     @pytest.mark.parametrize("reason", ["because", "", None, "x" * 500])
     def test_requester_may_annotate_a_change_request_with_a_reason(self, reason):

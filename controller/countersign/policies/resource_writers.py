@@ -106,7 +106,7 @@ def build_request_and_approval_write_policies(
             ),
             build_validation(
                 join_with_or(negate(join_with_and(request, updated)), "variables.same"),
-                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {MAX_REQUEST_REASON} characters, and only while the request is pending and has no approval. "
+                f"In a ChangeRequest, only the annotation {ANNOTATION_REASON} may change. Only the requester may write it, with at most {MAX_REQUEST_REASON} characters. A stored reason may change only while the request is pending and has no approval. "
                 "To withdraw a pending request or write access, its requester or a sponsor (a person who runs that agent) runs `kubectl countersign withdraw`.",
             ),
             build_validation(
@@ -248,10 +248,13 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
             ),
         ),
     )
+    is_undecided = join_with_and(
+        f'{outcome} == "Pending"', "oldObject.?status.approvals.orValue([]).size() == 0"
+    )
     explains = join_with_and(
         asked,
-        f'{outcome} == "Pending"',
-        "oldObject.?status.approvals.orValue([]).size() == 0",
+        # A reviewer may be faster than a job's first reason, which must not fail the job.
+        join_with_or(f"!({reason} in variables.oldNotes)", is_undecided),
         f'variables.newNotes[?{reason}].orValue("").size() <= {MAX_REQUEST_REASON}',
     )
     rejection = quote_string(ANNOTATION_REJECTION)
