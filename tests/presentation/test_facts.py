@@ -96,7 +96,7 @@ def read_facts(request):
         (
             NAMESPACE,
             "Brought back at 2026-11-22T12:00:00Z.",
-            "Restored at 2026-11-22 12:00:00 UTC.",
+            "An undo began at 2026-11-22 12:00:00 UTC.",
             False,
         ),
         (

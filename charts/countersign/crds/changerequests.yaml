@@ -665,7 +665,7 @@ spec:
                     type: boolean
                     description: Whether objects and lost account for all that is deleted with the target.
                   restoredAt:
-                    description: When the deletion was undone.
+                    description: When an undo began. It may have failed.
                     maxLength: 63
                     type: string
                   releasedAt:

@@ -40,6 +40,7 @@ class Retention(NamedTuple):
     An operator without a history copied only workloads, and named other objects in neither field.
     """
     restored_at: str = ""
+    """When an undo got the volumes, if any. The operator does not see whether objects returned."""
     released_at: str = ""
     """When the retention ended without a restore."""
 
@@ -63,7 +64,7 @@ class Retention(NamedTuple):
     def restored_or_released_text(self) -> str:
         """What became of the retained data, for display; "" until it is restored or released."""
         if self.restored_at:
-            return f"Restored at {format_stored_time(self.restored_at)}."
+            return f"An undo began at {format_stored_time(self.restored_at)}."
         if self.released_at:
             return f"No longer restorable since {format_stored_time(self.released_at)}."
         return ""

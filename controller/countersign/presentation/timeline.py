@@ -33,7 +33,7 @@ def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineE
     ]
     if change_request.retention.is_restored:
         restored_at = parse_optional_time(change_request.retention.restored_at)
-        events.append(TimelineEvent("Restored", "The deletion was undone", restored_at))
+        events.append(TimelineEvent("Restored", "An undo began", restored_at))
     return events
 
 

@@ -120,10 +120,10 @@ def test_restore_is_in_the_timeline_and_in_the_history(site, page):
     status = {"outcome": "Executed", "kept": "Brought back at 2026-11-22T12:30:00Z."}
     page.goto(f"{URL}/requests/{site.add_deletion_request('orders', status=status)}")
     last = page.locator(".timeline li").last
-    assert "The deletion was undone" in last.text_content()
+    assert "An undo began" in last.text_content()
     assert last.locator("time").get_attribute("datetime") == "2026-11-22T12:30:00Z"
     page.goto(f"{URL}/happened")
-    assert "Restored at 2026-11-22 12:30:00 UTC." in page.locator(".history").text_content()
+    assert "An undo began at 2026-11-22 12:30:00 UTC." in page.locator(".history").text_content()
 
 
 def test_change_request_other_than_a_deletion_shows_its_diff_first(site, page):

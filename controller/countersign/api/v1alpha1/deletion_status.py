@@ -82,7 +82,9 @@ class RetentionModel(Closed):
             description="Whether objects and lost account for all that is deleted with the target."
         ),
     ] = None
-    restored_at: Annotated[_Short, Field(description="When the deletion was undone.")] = ""
+    restored_at: Annotated[_Short, Field(description="When an undo began. It may have failed.")] = (
+        ""
+    )
     released_at: Annotated[
         _Short, Field(description="When the retention ended without a restore.")
     ] = ""
