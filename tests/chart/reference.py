@@ -39,7 +39,7 @@ _HEAD: Final = """\
 
 If you install the chart from a checkout, you must set `image.repository`. Every other value has a default. Helm rejects a misspelt name or an invalid value before it changes anything, and says what is allowed.
 
-Durations are written like `7d`, `1h30m` or `90s`. For the most restrictive settings, start from [`examples/restricted.yaml`](../../charts/countersign/examples/restricted.yaml).
+Durations are written like `7d`, `1h30m` or `90s`. To store less and restrict agents more, start from [`examples/restricted.yaml`](../../charts/countersign/examples/restricted.yaml).
 """
 
 

@@ -213,8 +213,9 @@ spec:
                 - Enforce
                 type: string
                 default: Enforce
-                description: Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect
-                  data and Countersign itself deny in both modes. Changing Enforce to Audit requires approval.
+                description: 'Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect
+                  data and Countersign itself deny in both modes. Only those whom protectFrom covers need approval to change Enforce to Audit:
+                  by default, people need none.'
               approvals:
                 description: Who must approve, and for how long an approval is valid.
                 properties:

@@ -264,7 +264,7 @@ class ProtectedEnvironmentSpec(Closed):
     mode: Annotated[
         Mode,
         Field(
-            description="Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect data and Countersign itself deny in both modes. Changing Enforce to Audit requires approval."
+            description="Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect data and Countersign itself deny in both modes. Only those whom protectFrom covers need approval to change Enforce to Audit: by default, people need none."
         ),
     ] = Mode.ENFORCE
     approvals: Annotated[
