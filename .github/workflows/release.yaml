@@ -1,5 +1,5 @@
 # A tag vX.Y.Z becomes an image for amd64 and arm64, a chart that names it by digest, and a release with the plugin: with SBOM and provenance,
-# and signed without a key of ours. docs/installation/install.md says how to verify them. Nothing is pushed before the suites of `make test-release` have passed on this commit.
+# and signed without a key of ours. CONTRIBUTING.md says how to verify them. Nothing is pushed before the suites of `make test-release` have passed on this commit.
 name: release
 on:
   push:

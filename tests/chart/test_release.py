@@ -196,7 +196,7 @@ def test_release_notes_link_to_what_their_helm_install_costs(tmp_path: Path) -> 
 def test_the_manual_verifies_the_identity_that_signs_a_release(
     repository: str, version: str
 ) -> None:
-    blocks = load_page("docs/installation/install.md").blocks()
+    blocks = load_page("CONTRIBUTING.md").blocks()
     [script] = [block.text for block in blocks if "cosign verify" in block.text]
     prelude = f'repository={repository} version={version}; cosign() {{ echo "$@"; }}\n'
     arguments = subprocess.check_output(["sh", "-c", prelude + script], text=True).split()

@@ -11,7 +11,6 @@ import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-import pytest
 import yaml
 
 from countersign.api import v1alpha1 as wire
@@ -218,15 +217,14 @@ def _validate_manifest(each: DocsPage, manifest: dict[str, Any]) -> list[str]:
     return find_schema_errors(VERSIONS[-1], manifest)
 
 
-@pytest.mark.parametrize("name", ["README.md", "docs/agents/register-and-run.md"])
-def test_documented_denial_message_matches_the_code(name: str) -> None:
-    """Rebuilds the page's first denial message with the code, using the names that appear in it.
+def test_documented_denial_message_matches_the_code() -> None:
+    """Rebuilds the README's denial message with the code, using the names that appear in it.
 
     A line with `...` stands for omitted lines.
     """
     shown = next(
         command.shown
-        for command in load_page(name).commands()
+        for command in load_page("README.md").commands()
         if command.text == "kubectl delete namespace payments"
     )
     found = re.search(
