@@ -124,8 +124,8 @@ def test_undo_by_a_release_is_reversed_and_its_changes_stay_marked_as_undone(com
     [run] = set(re.findall(r"undo-[0-9a-f]{12}", (STORED / commit / "history.json").read_text()))
     script = f"""countersign undo {run} --created --yes 2>&1
     cp cluster.json reversed.json
-    countersign undo --by kiro -n shop-undone --yes > said 2>&1 || test $? = 1
-    grep 'flags, because it was deleted again' said"""
+    countersign undo --by kiro -n shop-undone --yes > said 2>&1
+    grep 'stays deleted: .*flags' said"""
     at_the_end = run_on_samples(commit, script, tmp_path)
     for objects in (json.loads((tmp_path / "reversed.json").read_text()), at_the_end):
         assert read_data(objects, "shop-undone") == {"settings": NEW, "db": NEW, "extra": NEW}

@@ -2,7 +2,7 @@
 
 from tests.controlplane import waiting
 from tests.e2e._accidents import AGENT
-from tests.e2e._undo_output import UNDO, list_rows
+from tests.e2e._undo_output import LIST_ALL, list_rows
 
 
 class DeletionList:
@@ -13,8 +13,8 @@ class DeletionList:
         """The story's lines by their commands, as they were last read."""
 
     def read(self):
-        listed = self.oracle.person.run(UNDO)
-        print(f"$ {UNDO}\n{listed.text}")
+        listed = self.oracle.person.run(LIST_ALL)
+        print(f"$ {LIST_ALL}\n{listed.text}")
         assert listed.code == 0
         names = [self.accident.application.token, *self.accident.requests.values()]
         names += [entry.name for entry in self.oracle.entries]

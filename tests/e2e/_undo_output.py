@@ -3,6 +3,8 @@
 import re
 
 UNDO = "kubectl countersign undo"
+LIST_ALL = f"{UNDO} --list-all"
+"""On a shared cluster, the plain list could join a row with the previous test's deletions."""
 # The test itself repeats a failed command, once it has removed the obstacles.
 _NO_REMEDY = re.compile(
     r"To (reverse|see|list|run one again|check that|wait again)|Also retained| instead, run"

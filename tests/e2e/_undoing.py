@@ -2,7 +2,7 @@
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.e2e._undo_output import UNDO, list_rows
+from tests.e2e._undo_output import LIST_ALL, list_rows
 
 
 def run_plugin(person, command, code=0):
@@ -12,7 +12,7 @@ def run_plugin(person, command, code=0):
     return ran.text
 
 
-def run_listed_commands(person, operator, listing=UNDO):
+def run_listed_commands(person, operator, listing=LIST_ALL):
     """Runs the command of each row about the operator or its application. Returns their results."""
     results = {}
     while True:  # Some rows appear only when others are done.

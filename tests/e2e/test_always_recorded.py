@@ -95,7 +95,9 @@ def test_namespace_returns_twice_even_if_its_environment_is_pruned_with_it(clust
         cluster.delete_namespace("admin", shop).passed()
         if with_environment:
             cluster.delete("admin", path("protectedenvironments", shop)).passed()
-        waiting.until(lambda: f" {shop} " in run("countersign undo"), "it was to be listed")
+        waiting.until(
+            lambda: f" {shop} " in run("countersign undo --list-all"), "it was to be listed"
+        )
         run(f"countersign undo {shop} --yes")
         assert read_secret(cluster, shop)["data"] == _versions.OLD
         claim = cluster.api.get(path("persistentvolumeclaims", "data", namespace=shop))

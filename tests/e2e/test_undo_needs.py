@@ -111,7 +111,7 @@ def test_name_restores_what_an_operator_deleted_without_owner_references(cluster
         urls.append(path(plural, body["metadata"]["name"], namespace=shop))
         cluster.delete(user, urls[-1]).passed()
     wait_for_entries(cluster, shop, len(objects))
-    [row] = re.findall(rf"(?m)^.*{shop}.*$", run_plugin(alice, "undo"))
+    [row] = re.findall(rf"(?m)^.*{shop}.*$", run_plugin(alice, "undo --list-all"))
     assert "--all-deletions" in row
 
     said = run_plugin(alice, f"undo {shop}/db --yes")

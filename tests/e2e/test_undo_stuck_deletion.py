@@ -81,7 +81,7 @@ class Incident:
         saved = self.read_saved_files()
         self.run(SAVE)
         assert self.read_saved_files() == saved
-        return {ran.code for ran in run_listed_commands(self.alice, self.operator, UNDO)}
+        return {ran.code for ran in run_listed_commands(self.alice, self.operator)}
 
     def apply_and_check(self):
         assert self.run(APPLY).code == 0

@@ -28,7 +28,7 @@ from tests.features.undo.cli._deletions import (
     record_always,
 )
 from tests.features.undo.cli._history import FORBIDDEN, STORE, TIMEOUT, build
-from tests.support.objects import HOUR, MINUTE, NOW
+from tests.support.objects import HOUR, KIRO, MINUTE, NOW
 
 GAP = Gap(NOW, NOW + MINUTE, "it failed")
 NAMED = f"Deletions from {format_time(NOW)} to "
@@ -219,7 +219,16 @@ def test_without_since_a_gap_fails_only_the_first_undo_of_a_change_near_it(
         assert shop.shown.count("it failed") == 1
 
 
-def test_gap_is_named_although_the_agent_has_no_change(shop, webhook):
+def test_gap_near_an_agents_change_counts_without_always(shop, webhook):
+    shop.add_namespace("bank")
+    shop.add_deleted_configmap(namespace="bank")
+    webhook.renew(GAP)
+    assert shop.undo() == 1
+
+
+@pytest.mark.parametrize("creator", ["", KIRO])
+def test_gap_is_a_warning_if_there_is_nothing_to_undo(shop, webhook, creator):
+    create(shop, "new", by=creator)
     webhook.renew(GAP)
     assert (shop.undo(), NAMED in shop.shown) == (0, True)
 
@@ -260,6 +269,6 @@ def test_gaps_are_checked_without_reads_for_each_namespace(shop, webhook, monkey
             shop.delete(shop.create(build("Ledger", "books", f"team-{number}")))
         webhook.renew(GAP)
         paths.clear()
-        assert shop.undo(dry_run=True) == 1
+        assert shop.undo(since=NOW, dry_run=True) == 1
         counts.append(sum("environments" in path or path.startswith("/api/v1/") for path in paths))
     assert counts[1] <= counts[0]

@@ -107,11 +107,45 @@ def test_rows_that_no_command_joins_are_called_incomplete(shop):
     assert all(row.startswith("-n team-") for row in rows[1:])
 
 
-def test_endless_cleanup_is_not_one_accident(shop):
-    for namespace in TEAMS[:10]:
+@pytest.mark.parametrize(("minutes", "rows"), [(0.25, 1), (0.85, 2)])
+def test_slow_loop_is_one_accident_for_half_an_hour(shop, minutes, rows):
+    for namespace in TEAMS:
         delete_namespaces(shop, [namespace])
-        shop.time += 0.75 * MINUTE
-    assert len(list_rows(shop)) == 2
+        shop.time += minutes * MINUTE
+    assert len(list_rows(shop)) == rows
+
+
+def test_later_deletion_in_a_pruned_namespace_does_not_bridge_the_pause(shop):
+    [late] = add_keys(shop, ["a"], ["late"])
+    delete(shop, shop.create(build("Secret", "early", "a")))
+    delete_namespaces(shop, ["b", "c"])
+    shop.time += 4 * MINUTE
+    delete(shop, late)
+    delete_namespaces(shop, ["preview"])
+    assert {"preview", "b c"} < set(list_rows(shop))
+
+
+def test_what_an_operator_deleted_in_turn_returns_too(shop):
+    keys = add_keys(shop, ["a", "b"], ["db"])
+    for namespace, key in zip("ab", keys, strict=True):
+        delete(shop, shop.create(build("Ledger", "db", namespace)))
+        delete(shop, key, "system:serviceaccount:tools:operator")
+    assert list_rows(shop) == ["a/db b/db"]
+    assert (run_printed(shop, "a/db b/db"), "4 restored" in shop.shown) == (0, True)
+
+
+def test_command_does_not_fail_over_what_was_restored_and_then_retired(shop):
+    delete_namespaces(shop, ["a", "b"])
+    key = create(shop, "key")
+    delete(shop, key)
+    assert shop.undo("shop/key") == 0
+    shop.delete(key, by="")
+    assert list_rows(shop) == ["a b"]
+
+
+def test_misspelt_user_is_sent_to_the_list(shop):
+    prune(shop, ["a"])
+    assert (shop.undo(by="argoo", since=NOW), shop.shown.split()[-1]) == (0, "undo")
 
 
 def list_plan(shop):

@@ -128,6 +128,10 @@ def undo_changes(
         terminal.print_line(
             suggest_matching_filters(context.reader, plan.history, wanted.namespace)
         )
+        if wanted.by and wanted.since:
+            terminal.print_line(
+                f"To list the recorded deletions with their usernames, run: {format_command('undo')}"
+            )
         if not unrecorded:
             return 0
     gaps = find_gaps(selection, plan.steps, context.records, evicted)

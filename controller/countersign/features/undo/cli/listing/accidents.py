@@ -15,6 +15,7 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 
 # What a pipeline deletes in another namespace after such a pause is other work, such as a cleanup.
 _LONGEST_PAUSE: Final = timedelta(minutes=1)
+_LONGEST_SERIES: Final = timedelta(minutes=30)  # A cleaner may never pause.
 
 Roots = Sequence[HistoryEntry]
 """The deletions of one accident that no other one caused, the latest first."""
@@ -36,22 +37,32 @@ def group_into_accidents(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntr
     return accidents
 
 
-def group_across_namespaces(accidents: Iterable[Roots]) -> list[list[Roots]]:
-    """Groups the accidents that one user made in one go. Each group begins with its latest."""
-    groups = []
-    earliest: dict[str, list[Roots]] = {}
+def group_across_namespaces(accidents: Sequence[Roots]) -> list[list[Roots]]:
+    """Groups the accidents that one user began in one series of deletions, the latest first."""
+    ends = _find_ends_of_series(chain(*accidents))
+    groups = defaultdict(list)
+    alone = []
     for roots in sorted(accidents, key=lambda roots: roots[0].at, reverse=True):
-        last = roots[0]
-        if not all(root.author and root.username == last.username for root in roots):
-            groups.append([roots])
-            continue
-        group = earliest.get(last.username, [])
-        is_near = group and group[-1][-1].at - last.at <= _LONGEST_PAUSE
-        if not is_near or group[0][0].at - last.at > LONGEST_PRUNE:
-            group = earliest[last.username] = []
-            groups.append(group)
-        group.append(roots)
-    return groups
+        first = roots[-1]
+        series = {ends[root] for root in roots if root.username == first.username}
+        if first.author and len(series) == 1:
+            groups[ends[first]].append(roots)
+        else:
+            alone.append([roots])
+    return [*groups.values(), *alone]
+
+
+def _find_ends_of_series(roots: Iterable[HistoryEntry]) -> dict[HistoryEntry, HistoryEntry]:
+    """Maps each deletion to the last one that its user made before a pause."""
+    ends: dict[HistoryEntry, HistoryEntry] = {}
+    following: dict[str, HistoryEntry] = {}
+    for root in sorted(roots, key=lambda root: root.at, reverse=True):
+        later = following.get(root.username, root)
+        end = ends.get(later, root)
+        goes_on = later.at - root.at <= _LONGEST_PAUSE and end.at - root.at <= _LONGEST_SERIES
+        ends[root] = end if goes_on else root
+        following[root.username] = root
+    return ends
 
 
 def choose_accidents(groups: Iterable[Sequence[Roots]], limit: int) -> list[Roots]:

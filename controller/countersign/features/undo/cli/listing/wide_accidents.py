@@ -16,7 +16,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.hooks import find_finished_hooks
 from countersign.features.undo.cli.read.live import try_reading_live_objects
-from countersign.features.undo.cli.read.presence import Unreadable
+from countersign.features.undo.cli.read.presence import Unreadable, is_alive
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
@@ -45,9 +45,9 @@ def merge_wide_accidents(
         user = group[0][0].username
         since = _find_start(group)
         arguments = ["--by", user, "--since", render_time(since)]
-        if _would_undo_more(
-            reader, found, parts, filter(HistoryFilter(user, since).matches_entry, entries)
-        ):
+        selected = filter(HistoryFilter(user, since).matches_entry, entries)
+        has_reactions = any(root.username != user for roots in group for root in roots)
+        if has_reactions or _would_undo_more(reader, found, parts, selected):
             parts = [part for part in parts if find_name(part.roots)]
             arguments = sorted(find_name(part.roots) for part in parts)
         if _is_wide(part.roots for part in parts):
@@ -84,8 +84,9 @@ def _would_undo_more(
     history = found.history
     own = set(found.cascades.expand(root for part in parts for root in (*part.roots, *part.joined)))
     others = [entry for entry in selected if entry not in own and not entry.undo_run]
-    for entry in found.cascades.expand(others):
-        if entry in own or entry.name in history.undone:
+    others += [entry for entry in found.cascades.expand(others) if entry not in own]
+    for entry in dict.fromkeys(others):
+        if entry.name in history.undone:
             continue
         if not (entry.always and entry.name in history.stored):
             return True
@@ -94,4 +95,6 @@ def _would_undo_more(
             steps = plan_undo(reader.load_bodies(history, [entry]), live)
             if any(step.action is not UndoAction.NOTHING for step in steps):
                 return True
-    return False
+    # The command would fail over an object that is gone again.
+    restored = {entry.place for entry in others if entry.name in history.undone}
+    return not all(map(is_alive, try_reading_live_objects(reader.cluster, restored).values()))

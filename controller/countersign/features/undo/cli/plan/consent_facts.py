@@ -47,7 +47,7 @@ def describe_privileged_steps(plan: Plan, reasons: Mapping[ObjectLocation, str])
         groups[heading].append(f"  {sanitize_line(line)}")
     for heading, lines in groups.items():
         yield f"{sanitize_line(heading)}:"
-        yield from lines
+        yield from sorted(lines)
 
 
 def _name_deleters(

@@ -63,7 +63,9 @@ def find_missed_deletions(
     selected = [change.entry for change in plan.changes if change.selected]
     windows = list(_list_windows(wanted, selection, selected))
     if wanted.is_for_all_time:
-        pending = (change.entry for step in plan.steps for change in step.changes)
+        # A new object that stays is never undone, so its gap would fail every later run.
+        steps = (step for step in plan.steps if step.writes or step.obstacles)
+        pending = (change.entry for step in steps for change in step.changes)
         windows = [
             _build_window(entry, entry.at - LONGEST_PRUNE, entry.at + LONGEST_PRUNE)
             for entry in pending
@@ -81,7 +83,8 @@ def find_missed_deletions(
         return [failure] if _select_recorded(context, plan, windows) else [], False
     if not (coverage.served or coverage.gaps):
         return [], False
-    windows = _select_recorded(context, plan, windows)
+    if not wanted.is_for_all_time:  # An agent's changes are also recorded without `Always`.
+        windows = _select_recorded(context, plan, windows)
     remedy = "Objects may be missing, so compare the result with your own manifests or backups."
     if not wanted.names:
         remedy += " If the accident began after that gap, give its time with --since."
