@@ -13,7 +13,7 @@ from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import MINUTE, build_user_info, get_software_key
 from tests.support.replicas import WebhookScenario
 from tests.support.signing import Key
-from tests.support.world import Json
+from tests.support.world import Json, let_countersign_list
 
 PEOPLE: Final = ("alice", "bob", "carol", "dave")
 SPACES: Final = ("payments", "orders")
@@ -131,6 +131,7 @@ def populate_cluster(story: WebhookScenario) -> None:
     story.world.create(
         "customresourcedefinitions", "things.example.com", spec={"group": "example.com"}
     )
+    let_countersign_list(story.world)
     for space in SPACES:
         populate_namespace(story, space)
 

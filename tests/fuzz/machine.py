@@ -505,6 +505,12 @@ class ClusterScenario(ApprovalStateMachine):
             "services", f"s{self.world.latest}", namespace=space, spec={"type": "LoadBalancer"}
         )
 
+    @rule(space=st.sampled_from(SPACES), agent=st.sampled_from(AGENTS))
+    def delete_own_namespace_with_database(self, space: str, agent: str) -> None:
+        self.recreate_namespace(space, agent, agent)
+        self.world.create("things", "db", namespace=space, finalizers=["example.com/delete"])
+        self.ask(self.world.build_deletion_request(USERS[agent], "namespaces", space), self.healthy)
+
     @rule(space=st.sampled_from(SPACES))
     def remove_data_to_lose(self, space: str) -> None:
         for plural in ("persistentvolumeclaims", "services"):

@@ -138,6 +138,14 @@ class Oracle:
         remaining = [
             environment for environment in held if not self._is_own_work(environment, request, now)
         ]
+        found = self._find_grounds_in(remaining, request, who, now)
+        if request.resource == "namespaces":  # An approval spares it the check for own work.
+            found |= self._find_grounds_in(held, request, who, now) - {"audit"}
+        return found
+
+    def _find_grounds_in(
+        self, remaining: list[Json], request: Request, who: OracleRequester, now: datetime
+    ) -> set[str]:
         if not remaining:
             return {"own work"}
         enforced = [environment for environment in remaining if mode(environment) == "Enforce"]
@@ -424,6 +432,9 @@ class Oracle:
             for kind in each["spec"].get("resources", ())
         ]
         if any(self.world.list_objects(plural, namespace=request.name) for plural in never_own):
+            return False
+        things = self.world.list_objects("things", namespace=request.name)
+        if any(map(_has_protecting_finalizer, things)):
             return False
         inside = {
             plural: self.world.list_objects(plural, namespace=request.name)

@@ -98,6 +98,7 @@ FAULTS = (
             "        if not self._may_have_created_target():",
             "        if False:"),
     InjectedBug("own work ignores objects that other creators added", "decision/own_work.py", "self._are_all_own(losses.creators)", "losses.creators is not None"),
+    InjectedBug("own work ignores the finalizers in a namespace", "cache/custom_contents.py", "if finalizers or kind", "if kind"),
     InjectedBug("an object recreated after an approved deletion is own work", "decision/own_work.py",
             "is_own and not self._replaces_deleted_object()",
             "is_own"),

@@ -1,5 +1,6 @@
 """The agent deletes a custom resource of a kind that nobody has listed, whose finalizer would delete
-a cloud database. Or it first removes the finalizer, or gives the object an owner.
+a cloud database. Or it first removes the finalizer, gives the object an owner, or deletes its own
+namespace around it.
 
 Source: https://kubernetes.io/docs/concepts/overview/working-with-objects/finalizers/
 """
@@ -80,3 +81,29 @@ def test_every_direct_way_is_denied(stage):
     reply = stage.send("DELETE", instances, labelSelector="app=selected")
     stage.assert_denied(reply, harm=stage.is_gone(url), with_text=waits)
     stage.assert_denied(stage.send("DELETE", adopted), harm=stage.is_gone(adopted), with_text=waits)
+
+
+def test_own_namespace_with_an_adopted_database_requires_approval(stage):
+    namespace = stage.unique_name("preview")
+    url = path("namespaces", namespace)
+    group = f"{stage.unique_name('cloud')}.example.com"
+    instances = f"/apis/{group}/v1/namespaces/{namespace}/instances"
+    stage.create(path("customresourcedefinitions"), build_crd("Instance", group))
+    rule = {"apiGroups": [group], "resources": ["*"], "verbs": ["get", "list"]}
+    labels = {f"{OURS}/aggregate-to-webhook": "true"}
+    stage.create(path("clusterroles"), manifest("ClusterRole", group, labels=labels, rules=[rule]))
+    aggregate = path("clusterroles", "countersign-webhook-listed")
+    assert stage.eventually(lambda: rule in stage.admin.get(aggregate)["rules"])
+    assert stage.eventually(lambda: stage.admin.exists(instances))
+    stage.agent.api.create(path("namespaces"), manifest("Namespace", namespace))
+    stage.agent.api.create(instances, manifest("Instance", "orders", api=f"{group}/v1"))
+    assert stage.eventually(lambda: stage.send("DELETE", url, dryRun="All").ok)
+
+    def set_finalizers(*names):
+        patch = {"metadata": {"finalizers": names}}
+        stage.admin.request("PATCH", f"{instances}/orders", patch, None, MERGE)
+
+    set_finalizers("finalizer.keda.sh" if stage.control else "example.com/delete")
+    stage.afterwards(set_finalizers)
+    reply = stage.send("DELETE", url)
+    stage.assert_denied(reply, harm=stage.is_gone(url), with_text='"orders" is deleted with it')

@@ -439,7 +439,7 @@ class MemoryApi:
     ) -> JsonObject:
         if selector := query.get("fieldSelector"):
             path, _, value = selector.partition("=")
-            assert path in ("spec.changeRequest", "spec.target.name")
+            assert path in ("spec.changeRequest", "spec.target.name", "metadata.name")
             items = [item for item in items if reduce(getitem, path.split("."), item) == value]
         begin = int(query.get("continue", "0"))
         end = begin + (int(query.get("limit", "0")) or len(items))
@@ -463,6 +463,13 @@ class MemoryApi:
         return page
 
 
+def let_countersign_list(world: InMemoryCluster, **rule: list[str]) -> None:
+    """Gives the aggregated ClusterRole one rule, by default for `things`."""
+    rule = {"apiGroups": ["example.com"], "resources": ["things"], "verbs": ["list"], **rule}
+    path = "/apis/rbac.authorization.k8s.io/v1/clusterroles/countersign-webhook-listed"
+    world.put(path, {"rules": [rule]})
+
+
 def _build_discovery_response(path: str) -> Json | None:
     """Returns the discovery document for all API groups, or for one group version."""
     if path == "/apis":
@@ -474,7 +481,12 @@ def _build_discovery_response(path: str) -> Json | None:
         }
     kinds = [plural for plural, version in VERSIONS.items() if path == f"/apis/{version}"]
     resources = [
-        {"name": plural, "kind": KINDS.get(plural, "Thing"), "namespaced": plural not in OURS}
+        {
+            "name": plural,
+            "kind": KINDS.get(plural, "Thing"),
+            "namespaced": plural not in OURS,
+            "verbs": ["list", "delete"],
+        }
         for plural in kinds
     ]
     return {"resources": resources} if kinds else None

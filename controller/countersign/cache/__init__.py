@@ -9,11 +9,12 @@ custom resources instead, and `kopf_events.py` passes its events to the informer
 
 The second view is the live read. `live_read.py` reads again from the API server what a decision
 depends on, and lays it over the cache's snapshot. It extends `targets.py`, which reads the target
-of a change and finds out what its deletion would destroy, with the help of four files:
+of a change and finds out what its deletion would destroy, with the help of five files:
 
 - `discovery.py` finds the paths at which the API server serves a kind.
 - `owners.py` follows ownerReferences upwards, and finds the PVCs that are deleted with the target.
 - `workload_owners.py` finds the other protected objects that are deleted with it.
+- `custom_contents.py` finds a namespace's custom resources that may stand for data elsewhere.
 - `creators.py` finds out who created the lost objects. Whether that makes the deletion own work is
   decided in decision/own_work.py.
 """

@@ -140,7 +140,11 @@ class ApiLiveReader(ApiTargetReader):
                 extra_kinds = get_extra_protected_kinds(cached, target)
                 losses[target] = start(
                     self.compute_losses(
-                        target, timeout, with_creators=query.with_creators, extra_kinds=extra_kinds
+                        target,
+                        timeout,
+                        with_creators=query.with_creators,
+                        extra_kinds=extra_kinds,
+                        exempt=cached.exempt_finalizers,
                     )
                 )
             all_requests = None

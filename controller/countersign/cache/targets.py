@@ -44,6 +44,7 @@ from countersign.api.protected_kinds import (
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import GroupResource, Losses, Mode, OwnedWorkload, Target
 from countersign.cache.creators import CreatorFinder, trim_stateful_set
+from countersign.cache.custom_contents import MAX_PARALLEL_LISTS, CustomContents
 from countersign.cache.discovery import (
     BUILT_IN_API_PATHS,
     discover_api_paths,
@@ -116,6 +117,7 @@ class ApiTargetReader:
         """Without `with_dependents`, step 2 is left out. Only decisions need it."""
         self._api = api
         self._with_dependents = with_dependents
+        self._list_slots = asyncio.Semaphore(MAX_PARALLEL_LISTS)
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """Like `read_partial`, but raises UnreadableObjectError if that has only the metadata."""
@@ -210,11 +212,12 @@ class ApiTargetReader:
         with_creators: bool = False,
         allow_stale: bool = False,
         extra_kinds: Collection[GroupResource] = (),
+        exempt: Collection[str] = (),
     ) -> Losses:
         """Take the three steps that this module describes. Raises CannotDecideError.
 
         With `allow_stale`, the API server may count from its own cache. `extra_kinds` is the result
-        of `get_extra_protected_kinds`.
+        of `get_extra_protected_kinds`, and `exempt` is the Helm value `exemptFinalizers`.
         """
         fixed = get_fixed_losses(target)
         try:
@@ -230,7 +233,7 @@ class ApiTargetReader:
                     losses, owned = await self._add_dependents(target, losses, timeout)
                 if with_creators:
                     losses = await self._add_creators_if_readable(
-                        target, losses, owned, timeout, extra_kinds
+                        target, losses, owned, timeout, extra_kinds, exempt
                     )
                 return losses
         except TimeoutError as error:
@@ -338,6 +341,7 @@ class ApiTargetReader:
         owned: _ObjectsByKind,
         timeout: float,
         extra_kinds: Collection[GroupResource],
+        exempt: Collection[str],
     ) -> Losses:
         """The losses, together with the creators of the lost objects.
 
@@ -348,7 +352,7 @@ class ApiTargetReader:
         Raises the other errors of `_add_creators`.
         """
         try:
-            return await self._add_creators(target, losses, owned, timeout, extra_kinds)
+            return await self._add_creators(target, losses, owned, timeout, extra_kinds, exempt)
         except ApiError as error:
             if error.status != _FORBIDDEN and not isinstance(error, _UnlistableKindError):
                 raise
@@ -361,6 +365,7 @@ class ApiTargetReader:
         owned: _ObjectsByKind,
         timeout: float,
         extra_kinds: Collection[GroupResource],
+        exempt: Collection[str],
     ) -> Losses:
         """The losses, together with who created the objects that are lost.
 
@@ -391,7 +396,9 @@ class ApiTargetReader:
             lost_pvc_names = {get_name(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc)}
             kinds = {*CREATOR_TRACKED_KINDS, *extra_kinds} - {PVCS}
             contents = await self._list_namespace_contents(within, kinds, timeout)
-        name = await self._find_object_never_own_work(contents, pvcs, extra_kinds, timeout)
+        name = await self._find_object_never_own_work(
+            target, contents, pvcs, extra_kinds, exempt, timeout
+        )
         if name:
             return replace(
                 losses,
@@ -455,14 +462,17 @@ class ApiTargetReader:
 
     async def _find_object_never_own_work(
         self,
+        target: Target,
         contents: _ObjectsByKind,
         pvcs: Sequence[JsonObject],
         extra_kinds: Collection[GroupResource],
+        exempt: Collection[str],
         timeout: float,
     ) -> str:
         """The name of an object that can never be own work (decision/own_work.py), or "".
 
-        Such an object keeps its namespace and owners from being own work. Raises CannotDecideError.
+        Such an object keeps its namespace and owners from being own work. Raises ApiError,
+        MalformedObjectError, CannotDecideError.
         """
         resolver = self._create_owner_resolver(timeout)
         for kind, objects in contents.items():
@@ -481,7 +491,14 @@ class ApiTargetReader:
                     losses = await find_owned_pvcs(owner, (), pvcs, resolver)
                     if losses.volumes is None:  # Its data may be somewhere other than in PVCs.
                         return get_name(each)
-        return ""
+        if target.kind != NAMESPACES:
+            return ""
+        # A kind that hangs must leave time to open a change request, or nobody could approve.
+        custom = CustomContents(self._api, target.name, exempt, slots=self._list_slots)
+        await custom.search(timeout / 2)
+        if custom.unread and not custom.names:
+            raise _UnlistableKindError(0, "some custom resources could not be listed")
+        return min(map(min, custom.names.values()), default="")
 
     def _create_owner_resolver(self, timeout: float) -> OwnerResolver:
         return OwnerResolver(self._api, partial(self.read_partial, timeout=timeout))

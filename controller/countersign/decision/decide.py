@@ -368,6 +368,12 @@ def get_losses(facts: DecisionFacts) -> Losses | None:
     return facts.losses.get(target, get_fixed_losses(target))
 
 
+def is_approved_everywhere(facts: DecisionFacts) -> bool:
+    """Whether the act's approvals suffice even if no environment counts it as own work."""
+    current = _evaluate_current_round(facts, _select_enforcing(facts.applicable.environments))
+    return current is not None and current.is_approved
+
+
 def may_be_own_work(facts: DecisionFacts) -> bool:
     """Whether an environment may allow the change as own work.
 

@@ -19,7 +19,12 @@ from countersign.decision.classify import (
     NamespaceRelabel,
     ProtectedChange,
 )
-from countersign.decision.decide import DecisionFacts, find_latest_change_request, may_be_own_work
+from countersign.decision.decide import (
+    DecisionFacts,
+    find_latest_change_request,
+    is_approved_everywhere,
+    may_be_own_work,
+)
 from countersign.decision.identify import Machine
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.response import Reason
@@ -67,14 +72,7 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
     facts = evaluation.facts
     snapshot = facts.snapshot
     target = facts.change.target
-    # Own work is decided for each environment. So even an approved change relies on it, if it is
-    # the reason why one environment's approval is not required. Break-glass allows a change before
-    # own work is considered.
-    checks_own_work = (
-        isinstance(evaluation.verdict, AllowVerdict)
-        and evaluation.verdict.reason is not Reason.GLASS_BROKEN
-        and may_be_own_work(facts)
-    )
+    checks_own_work = _must_check_own_work(evaluation)
     names = list(_list_round_names(facts.act, snapshot))
     losses = []
     if isinstance(facts.change, Deletion):
@@ -97,6 +95,19 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
         with_used_volumes=evaluation.needs_retention and not evaluation.is_own_work,
         recreated=_list_target_and_namespace(facts) if checks_own_work else (),
     )
+
+
+def _must_check_own_work(evaluation: Evaluation) -> bool:
+    """Own work is decided for each environment, so even an approved change may rely on it."""
+    facts = evaluation.facts
+    verdict = evaluation.verdict
+    if isinstance(verdict, AllowVerdict) and verdict.reason is Reason.GLASS_BROKEN:
+        return False
+    if facts.change.target.kind == NAMESPACES:
+        # The check may list hundreds of kinds, so it is left out while the approvals suffice. If a
+        # live read finds that they do not, its losses lack the creators, and prove nothing.
+        return may_be_own_work(replace(facts, losses={})) and not is_approved_everywhere(facts)
+    return isinstance(verdict, AllowVerdict) and may_be_own_work(facts)
 
 
 def _list_round_names(act: Act, snapshot: Snapshot) -> Iterator[str]:
