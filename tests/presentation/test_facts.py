@@ -169,6 +169,7 @@ def test_seemingly_empty_namespace_gets_a_secrets_warning_unless_the_requester_c
     request = make_deletion({**status, "impact": {"configmaps": 1}}, losses=Losses(0, 0))
     deletes = read_facts(request)["Deletes"]
     assert ("may hold the only copy of a key" in deletes) is is_flagged
+    assert "empty" not in deletes
     assert SECRETS in deletes
     assert "ConfigMap" not in deletes
     assert list_deleted_resources_for_table(request) == []

@@ -60,6 +60,8 @@ class Batch(NamedTuple):
     title: str
     rows: Sequence[BatchRow]
     shared: Sequence[Fact]
+    caveats: Sequence[Line]
+    """The lines of `shared` that make sense only after the rows."""
 
 
 class _Common(NamedTuple):
@@ -135,7 +137,11 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         title = format_title(request)
         lines = _list_row_lines(request, common, now, is_repeated=title_counts[title] > 1)
         rows.append(BatchRow(request, title, lines))
-    return Batch(format_batch_title(requests), rows, _list_shared_facts(requests, common, now))
+    caveats: list[Line] = []
+    if namespaces := [each for each in requests if each.is_deletion and each.target.is_namespace]:
+        caveats = [(OPERATORS_MAY_DELETE,), (describe_secrets(namespaces),)]
+    shared = _list_shared_facts(requests, common, caveats, now)
+    return Batch(format_batch_title(requests), rows, shared, caveats)
 
 
 def _find_common(requests: Sequence[RequestView], now: datetime) -> _Common:
@@ -172,19 +178,12 @@ def _list_row_lines(
 
 
 def _list_shared_facts(
-    requests: Sequence[RequestView], common: _Common, now: datetime
+    requests: Sequence[RequestView], common: _Common, caveats: Sequence[Line], now: datetime
 ) -> list[Fact]:
     deletes: list[Line] = []
     if common.losses:
         deletes.append((Alert("Permanently lost with each:"), f" {'; '.join(common.losses)}."))
-    namespace_deletions = [
-        request for request in requests if request.is_deletion and request.target.is_namespace
-    ]
-    if namespace_deletions:
-        deletes.append((OPERATORS_MAY_DELETE,))
-        deletes.append((describe_secrets(namespace_deletions),))
-
-    facts = [Fact(DELETES, deletes)]
+    facts = [Fact(DELETES, [*deletes, *caveats])]
     if common.has_one_requester:
         facts.append(make_titled_fact(REQUESTER, format_requester(requests[0])))
     if common.has_one_reason:

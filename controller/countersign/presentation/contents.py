@@ -71,9 +71,9 @@ def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
 
 
 def may_namespace_contain_only_secrets(change_request: RequestView) -> bool:
-    """Returns whether the request deletes somebody else's namespace that looks empty.
+    """Returns whether the request deletes somebody else's namespace without known contents.
 
-    Apart from ConfigMaps, such a namespace holds only what Countersign cannot list, such as the
+    Apart from ConfigMaps, such a namespace holds only what Countersign does not count, such as the
     only copy of a key.
     """
     return (

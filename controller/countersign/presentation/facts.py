@@ -221,7 +221,7 @@ def _describe_object_recovery(
     lines.append((OPERATORS_MAY_DELETE,))
     secrets = describe_secrets([change_request])
     if may_namespace_contain_only_secrets(change_request):
-        warning = " It looks empty, but may hold the only copy of a key or password."
+        warning = " The namespace may hold the only copy of a key or password."
         return [*lines, (Alert(secrets), warning)]
     return [*lines, (secrets,)]
 

@@ -259,6 +259,15 @@ def test_batch_asks_for_the_name_of_a_pvc_in_use_but_not_of_a_service(site, page
     expect(page.locator(".name input")).to_have_attribute("data-short", "front")
 
 
+def test_batch_shows_shared_losses_before_its_requests_and_caveats_after_them(site, page):
+    status = {**build_reviewed_status(), "kept": "Lost for good: a bucket."}
+    names = [site.add_deletion_request(f"preview-{number}", status=status) for number in range(2)]
+    page.goto(f"{URL}/together/{names[0]}")
+    text = page.locator("main").inner_text()
+    order = ["a bucket", "preview-1", "Operators may", "Secrets: cannot"]
+    assert sorted(order, key=text.index) == order
+
+
 def test_requests_for_production_objects_are_excluded_from_batch_approval(site, page):
     site.add_deletion_request("payments-prod")
     site.add_deletion_request(

@@ -285,7 +285,12 @@ def _encode_challenges(
 def _build_batch_template_values(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
     batch = describe_batch(requests, now)
     routine = {request.name for request in requests if is_low_risk(request, now)}
-    return {"title": batch.title, "batch": batch, "routine": routine}
+    above = []
+    for fact in batch.shared:
+        lines = [line for line in fact.lines if line not in batch.caveats]
+        if lines:
+            above.append(fact._replace(lines=lines))
+    return {"title": batch.title, "batch": batch, "above": above, "routine": routine}
 
 
 def _describe_state_for_viewer(request: RequestSummary, viewer: str) -> str:
@@ -299,7 +304,7 @@ def _must_reviewer_type_target_name(request: RequestView, now: datetime, *, in_b
     """Returns whether the reviewer must type the target's name to approve in the web UI.
 
     One tap is easier than a typed command, so the web UI also asks for the name of a namespace that
-    only looks empty.
+    may hold only Secrets.
     """
     if may_namespace_contain_only_secrets(request):
         return True

@@ -29,7 +29,7 @@ from tests.features.undo.volumes._retaining import (
 from tests.support.kinds import VERSIONS
 from tests.support.objects import HOUR, MINUTE
 from tests.support.replicas import KIRO_USER, get_change_request_name, run_sync
-from tests.support.world import build_api_path
+from tests.support.world import build_api_path, let_countersign_list
 
 QUEUES = "rabbitmqclusters"
 POD = {"volumes": [{"persistentVolumeClaim": {"claimName": "ledger"}}]}
@@ -415,6 +415,26 @@ def test_review_names_the_finalizer_and_promises_only_a_manifest_that_returns(
     assert lost.startswith("Permanently lost: data elsewhere that its controller may delete")
     assert f"(finalizer {FINALIZER})" in lost
     assert count == f"1 object.{promise}"
+
+
+@pytest.mark.parametrize(("is_listed", "names"), [(False, "orders"), (True, "orders, plain")])
+def test_review_of_a_namespace_names_what_may_stand_for_data(story, operator, is_listed, names):
+    let_countersign_list(story.world, apiGroups=["*"], resources=["things", "rollouts"])
+    if is_listed:
+        kinds = [{"group": "example.com", "resource": "things"}]
+        story.update_spec("protectedenvironments", "default", resources=kinds)
+    create(story.world, "things", "orders", finalizers=[FINALIZER])
+    create(story.world, "things", "plain", finalizers=["orphan"])
+    rollouts = build_api_path("rollouts", namespace="payments")
+    operator.api.failing["GET", rollouts] = ApiError(500, "conversion failed")
+    story.delete()
+    reconcile_with_retention(operator)
+    assert (
+        f"things.example.com ({names}), of which at most the manifests are restorable; "
+        "the data of any rollouts.argoproj.io in it (Countersign could not list them)"
+    ) in " ".join(read_review(story))
+    [stored] = story.world.list_change_requests()
+    assert stored.change.lines == ()
 
 
 def test_review_of_a_namespace_warns_of_its_custom_resources(story, operator):

@@ -32,6 +32,7 @@ from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, RecordLifecycleReconciler
 from countersign.features.undo.volumes.status import (
+    describe_custom_contents,
     describe_data_left_to_finalizers,
     describe_loss_if_history_unwritable,
     describe_objects_saved_in_history,
@@ -126,6 +127,7 @@ class RetentionReconciler:
             *select_load_balancer_losses(losses),
             *await describe_unretainable_data(self._api, self._store.volumes, target),
             *await describe_data_left_to_finalizers(self._live, target, snapshot.exempt_finalizers),
+            *await describe_custom_contents(self._api, target, snapshot),
         ]
         if span:
             lost += await describe_unrestorable_objects(

@@ -30,8 +30,11 @@ from countersign.api.retention import Retention
 from countersign.api.sentences import NO_CONTROLLER
 from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import ChangeRequest, GroupResource, Target
+from countersign.cache.custom_contents import CustomContents
 from countersign.cache.discovery import discover_namespaced_kinds
+from countersign.cache.targets import get_extra_protected_kinds
 from countersign.cache.views import LiveReader
+from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import (
@@ -42,6 +45,7 @@ from countersign.features.undo.history.kinds import (
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_uid
 from countersign.kube.errors import ForbiddenKindError
+from countersign.kube.words import format_truncated_list
 
 _log: Final = logging.getLogger(__name__)
 
@@ -245,6 +249,28 @@ async def describe_data_left_to_finalizers(
     return [
         f"data elsewhere that its controller may delete, such as a cloud database or a snapshot ({describe_finalizers(finalizers)})"
     ]
+
+
+async def describe_custom_contents(api: Api, target: Target, snapshot: Snapshot) -> list[str]:
+    """Names a namespace's custom resources that may stand for data. Raises CountersignError."""
+    if target.kind != NAMESPACES:
+        return []
+    listed = get_extra_protected_kinds(snapshot, target)
+    custom = CustomContents(api, target.name, snapshot.exempt_finalizers, listed)
+    await custom.search(_TIMEOUT_SECONDS)
+    # By kind, and listed kinds first, so that many other objects cannot hide a database.
+    found = [
+        f"{kind} ({format_truncated_list(custom.names[kind], _MAX_LISTED_NAMES)})"
+        for kind in sorted(custom.names, key=lambda kind: (kind not in listed, str(kind)))
+    ]
+    lost = []
+    if objects := format_truncated_list(found, _MAX_LISTED_NAMES):
+        lost.append(
+            f"data that controllers may delete with {objects}, of which at most the manifests are restorable"
+        )
+    if kinds := format_truncated_list(sorted(map(str, custom.unread)), _MAX_LISTED_NAMES):
+        lost.append(f"the data of any {kinds} in it ({_UNLISTED})")
+    return lost
 
 
 async def _may_delete_data(api: Api, target: Target) -> bool:
