@@ -121,6 +121,7 @@ def test_later_deletion_in_a_pruned_namespace_does_not_bridge_the_pause(shop):
     delete_namespaces(shop, ["b", "c"])
     shop.time += 4 * MINUTE
     delete(shop, late)
+    assert "b c" in list_rows(shop)
     delete_namespaces(shop, ["preview"])
     assert {"preview", "b c"} < set(list_rows(shop))
 
