@@ -107,7 +107,7 @@ def test_ca_rotation_does_not_interrupt_admission_requests(cluster):
         waiting.until(
             lambda: fetch_served_certificate(cluster) != before,
             "another certificate was to be served",
-            timeout=60,
+            timeout=90,  # The operator checks a good certificate only every 30 seconds.
         )
         enough = count_dry_runs() + 50
         waiting.until(lambda: count_dry_runs() >= enough, "the dry runs were to go on", timeout=60)

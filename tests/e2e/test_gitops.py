@@ -262,6 +262,7 @@ def let_operator_write_its_fields(site):
     waiting.until(
         lambda: _get_ca_bundle(cluster) not in ("", bundle),
         "the operator was to make a new authority",
+        timeout=60,  # It checks a good certificate only every 30 seconds.
     )
     binding = path("validatingadmissionpolicybindings", "countersign-records")
     uid = cluster.api.get(binding)["metadata"]["uid"]

@@ -15,7 +15,7 @@ from countersign.certificates.validity import TlsKeyPair
 from countersign.kube.api import ApiError
 from countersign.operator.certificate import PREVIOUS_CA_OVERLAP
 from tests.support.operator import ROLE
-from tests.support.rotation import AUTHORITY, NAME, ROUND, SERVED, RotationSimulation
+from tests.support.rotation import AUTHORITY, LAG, NAME, ROUND, SERVED, RotationSimulation
 
 DAY = timedelta(days=1)
 MINUTE = timedelta(minutes=1)
@@ -125,6 +125,7 @@ async def test_condition_and_metric_report_certificate_expiry(world):
 
 async def test_api_server_outage_does_not_mark_certificate_invalid(world):
     await world.reconcile_certificate()
+    world.clock.forward(MINUTE)
     world.api.failing["GET", SERVED] = ApiError(0, "out of reach")
     with pytest.raises(ApiError, match="out of reach"):
         await world.reconcile_certificate()
@@ -144,6 +145,29 @@ async def test_certificate_secrets_are_written_once_and_never_during_uninstall(w
         world.api.objects[path]["metadata"]["ownerReferences"][0]["uid"]
         for path in (SERVED, AUTHORITY)
     } == {"role"}
+
+
+async def test_good_certificate_is_read_twice_a_minute(world):
+    for _ in range(MINUTE // ROUND):
+        await world.reconcile_certificate()
+        world.clock.forward(ROUND)
+    assert world.api.calls.count(("GET", SERVED)) == 2
+
+
+async def test_uninstalling_is_noticed_between_checks_of_the_certificate(world):
+    await world.reconcile_certificate()
+    world.api.world.drop(ROLE)
+    assert await world.rollover.ensure_ca_bundle() is None
+
+
+async def test_leaked_ca_is_distrusted_within_twelve_minutes(world):
+    await world.reconcile_certificate()
+    [leaked] = world.list_trusted_authorities()
+    world.api.world.drop(AUTHORITY)
+    for _ in range(12 * MINUTE // ROUND):
+        world.clock.forward(ROUND)
+        await world.reconcile_certificate()
+    assert leaked not in world.list_trusted_authorities(LAG)
 
 
 async def test_serving_secret_does_not_contain_the_ca_key(world):

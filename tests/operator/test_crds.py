@@ -26,7 +26,7 @@ class ClusterWithCrds:
             self.world.put(f"{ROOT}/{metadata['name']}", {**manifest, "metadata": metadata})
 
     def reconcile_crds(self):
-        self.clock.forward(timedelta(seconds=10))
+        self.clock.forward(timedelta(minutes=1))
         run_sync(self.definitions.ensure_crds())
 
     def list_crds(self):

@@ -13,6 +13,7 @@ from countersign.kube.owner import ChartRole
 from countersign.operator.leader_election import (
     DURATION,
     RENEW_DEADLINE,
+    RETRY,
     LeaderElector,
     LeaseLostError,
 )
@@ -151,6 +152,43 @@ async def test_leadership_is_lost_when_another_candidate_holds_the_lease(api, on
     api.objects[PATH]["spec"] |= {"holderIdentity": "two"}
     with pytest.raises(LeaseLostError, match="held by two now"):
         await one.keep_renewing()
+
+
+class TestRenewingWithoutARead:
+    @pytest.fixture
+    async def leader(self, time, api, one):
+        """A leader that has taken the Lease over from another."""
+        assert one.is_leader
+        leader = build_elector(api, time, "leader")
+        await leader.acquire()
+        api.calls.clear()
+        return leader
+
+    async def test_leader_only_writes(self, api, leader):
+        async with run_in_background(leader.keep_renewing()):
+            for _ in range(10):
+                await asyncio.sleep(0)
+        assert set(api.calls) == {("PUT", PATH)}
+
+    async def test_renewal_names_the_uid_so_that_it_recreates_no_deleted_lease(self, api, one):
+        api.objects[PATH]["metadata"]["uid"] = "lease"
+        assert one._build_lease(api.objects[PATH])["metadata"]["uid"] == "lease"
+
+    async def test_leader_reads_after_a_timeout_and_tries_until_the_deadline(self, api, leader):
+        api.failing["PUT", PATH] = api.failing["GET", PATH] = ApiError(0, "no answer")
+        with pytest.raises(LeaseLostError, match="could not be renewed"):
+            await leader.keep_renewing()
+        assert api.calls[:2] == [("PUT", PATH), ("GET", PATH)]
+
+    @pytest.mark.parametrize("is_denied", [False, True], ids=["conflict", "policy"])
+    async def test_next_renewal_notices_a_new_holder(self, time, api, leader, is_denied):
+        api.world.put(PATH, {"spec": {"holderIdentity": "two"}})
+        if is_denied:
+            api.failing["PUT", PATH] = TestLeaseUnderThirdPartyPolicy.REFUSED
+        before = time.now()
+        with pytest.raises(LeaseLostError, match="held by two now"):
+            await leader.keep_renewing()
+        assert (time.now() - before).total_seconds() == RETRY
 
 
 class TestLeaseUnderThirdPartyPolicy:

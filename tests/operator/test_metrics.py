@@ -144,14 +144,15 @@ class TestCrdReconciler:
             **wanted["metadata"]["annotations"],
         }
 
-    async def test_crds_are_checked_again_after_ten_seconds(self):
+    async def test_crds_are_checked_again_after_a_minute(self):
         api, clock = MemoryApi(), ManualClock()
         definitions = CrdReconciler(api, clock)
         await definitions.ensure_crds()
         del api.objects[f"{DEFINITIONS}/reviewers.kube-countersign.dev"]
+        clock.forward(timedelta(seconds=59))
         await definitions.ensure_crds()
         assert f"{DEFINITIONS}/reviewers.kube-countersign.dev" not in api.objects
-        clock.forward(timedelta(seconds=10))
+        clock.forward(timedelta(seconds=1))
         await definitions.ensure_crds()
         assert f"{DEFINITIONS}/reviewers.kube-countersign.dev" in api.objects
 

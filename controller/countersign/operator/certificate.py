@@ -12,7 +12,7 @@ An invalid certificate in the Secret changes nothing.
 """
 
 import logging
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from cryptography import x509
@@ -37,6 +37,9 @@ PREVIOUS_CA_OVERLAP: Final = timedelta(minutes=10)
 
 # Limits the size of the webhook configuration if somebody keeps changing the CA.
 _MAX_PREVIOUS_CAS: Final = 8
+# How often a good certificate is checked. Twice this and PREVIOUS_CA_OVERLAP must fit into the
+# twelve minutes in which the manual promises to replace a leaked CA.
+_RECHECK_INTERVAL: Final = timedelta(seconds=30)
 
 _log = logging.getLogger(__name__)
 
@@ -69,6 +72,8 @@ class CertificateRotator:
         self._name = name
         self._authority: x509.Certificate | None = None
         self._since = 0.0
+        self._bundle = b""
+        self._good_at: datetime | None = None
         self._condition = Condition(
             "CertificateGood",
             holds=None,
@@ -85,6 +90,8 @@ class CertificateRotator:
         if not references:
             return None
         now, moment = self._clock.now(), self._clock.monotonic()
+        if self._good_at and abs(now - self._good_at) < _RECHECK_INTERVAL:  # the clock may go back
+            return self._bundle
         try:
             pair = TlsKeyPair.from_secret(
                 await (
@@ -110,10 +117,12 @@ class CertificateRotator:
         live = await read_ca_bundle(self._api)
         if authority != self._authority or authority not in live:
             self._authority, self._since = authority, moment
-        if moment - self._since >= PREVIOUS_CA_OVERLAP.total_seconds():
-            return encode_pem_bundle([authority])
         former = [each for each in live if each != authority and each.not_valid_after_utc > now]
-        return encode_pem_bundle([authority, *former[:_MAX_PREVIOUS_CAS]])
+        if moment - self._since >= PREVIOUS_CA_OVERLAP.total_seconds():
+            former = []
+        self._bundle = encode_pem_bundle([authority, *former[:_MAX_PREVIOUS_CAS]])
+        self._good_at = now
+        return self._bundle
 
     def _set_certificate_condition(self, expires_at: float, message: str) -> None:
         """`expires_at` is a Unix time, or 0 if the Secret has no usable certificate."""

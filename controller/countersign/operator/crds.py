@@ -19,7 +19,7 @@ from countersign.kube.api import Api, Clock, ConflictError, NotFoundError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 
 _COLLECTION: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-_RECHECK_INTERVAL: Final = 10.0  # seconds between checks of the CRDs
+_RECHECK_INTERVAL: Final = 60.0  # seconds between checks of the CRDs
 _MERGED_METADATA: Final = ("labels", "annotations")
 
 _log = logging.getLogger(__name__)
@@ -32,7 +32,7 @@ def _build_wanted_crds() -> tuple[dict[str, Any], ...]:
 
 
 class CrdReconciler:
-    """Makes the cluster's CRDs match those in this image, and checks them every ten seconds."""
+    """Makes the cluster's CRDs match those in this image, and checks them every minute."""
 
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api

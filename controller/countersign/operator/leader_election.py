@@ -62,6 +62,8 @@ class LeaderElector:
         self._record: _LeaseRecord | None = None  # the Lease's holder and renew time as last read
         # our last write, as the API server stored it
         self._written_last: _LeaseRecord | None = None
+        # the answer to our last renewal, which saves the next one a read; None after a failure
+        self._renewed_lease: JsonObject | None = None
         self._record_seen = 0.0
         self.is_leader = False
 
@@ -122,6 +124,16 @@ class LeaderElector:
         # half of the timeout is for reading the Lease, and half for writing it
         call_timeout = timeout / 2
         try:
+            if lease := self._renewed_lease:
+                try:
+                    await self._write_lease(lease, call_timeout)
+                except ApiError as error:
+                    if not error.status:
+                        raise
+                    # Only a read shows who holds the Lease now. Half of the time may be gone.
+                    call_timeout /= 2
+                else:
+                    return True
             try:
                 lease = await self._api.get(self._path, timeout=call_timeout)
             except NotFoundError:
@@ -138,9 +150,7 @@ class LeaderElector:
     async def _renew_lease(self, lease: JsonObject, timeout: float) -> bool:
         """Write the Lease. A policy's denial counts as success if this pod already holds it."""
         try:
-            self._written_last = _parse_lease_record(
-                await self._api.replace(self._path, self._build_lease(lease), timeout=timeout)
-            )
+            await self._write_lease(lease, timeout)
         except ApiError as error:
             if _POLICY_DENIAL_MARKER not in str(error) or not self._is_held_by_this_pod(
                 _parse_lease_record(lease)
@@ -152,6 +162,13 @@ class LeaderElector:
                 error,
             )
         return True
+
+    async def _write_lease(self, lease: JsonObject, timeout: float) -> None:
+        self._renewed_lease = None
+        stored = await self._api.replace(self._path, self._build_lease(lease), timeout=timeout)
+        self._renewed_lease = stored
+        self._written_last = _parse_lease_record(stored)
+        self._record = None  # it may name the previous leader
 
     async def _create_lease(self, timeout: float) -> bool:
         """Create the Lease.
@@ -209,7 +226,8 @@ class LeaderElector:
             "name": self._name,
             **{
                 key: previous_metadata[key]
-                for key in ("labels", "ownerReferences", "resourceVersion")
+                # Without the UID, an update would recreate a deleted Lease.
+                for key in ("labels", "ownerReferences", "resourceVersion", "uid")
                 if key in previous_metadata
             },
         }

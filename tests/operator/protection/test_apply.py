@@ -16,6 +16,7 @@ from countersign.kube.api import ApiError
 from countersign.operator.protection.last_write import strip_server_managed_fields
 from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
 from tests.operator.protection._protected import (
+    API,
     CONFIGURATION,
     POLICIES,
     ProtectedCluster,
@@ -317,6 +318,15 @@ async def test_operator_waits_for_new_policies_to_load_only_before_deleting_an_a
     assert slept == [12]
 
 
+@pytest.mark.parametrize("path", [API, "/api/v1/namespaces/kube-system"])
+async def test_what_hardly_changes_is_read_once_a_minute(world, path):
+    world.api.calls.clear()
+    for _ in range(6):
+        world.clock.forward(timedelta(seconds=20))
+        await world.maintain()
+    assert world.api.calls.count(("GET", path)) == 2
+
+
 class TestOlderWebhooks:
     RULES = f"{POLICIES}/countersign-agents-escalation"
 
@@ -348,6 +358,22 @@ class TestOlderWebhooks:
         assert (
             f"{AGENT_RULES_PATH}/" in str(world.get_admission_objects()[CONFIGURATION])
         ) is not waits
+
+    async def test_pods_are_listed_only_while_outdated_or_after_the_deployment_changed(self, world):
+        deployment = "/apis/apps/v1/namespaces/countersign/deployments/countersign-webhook"
+        pods = "/api/v1/namespaces/countersign/pods"
+        template = {"metadata": {"annotations": {ANNOTATION_ANSWERS: AGENT_RULES_PATH}}}
+        world.api.world.put(deployment, {"spec": {"template": template}})
+        world.api.world.put(f"{pods}/older", {})
+        await world.maintain()
+        world.api.world.drop(f"{pods}/older")
+        for _ in range(3):
+            await world.maintain()
+        assert world.api.calls.count(("GET", pods)) == 2
+        assert self.RULES not in world.get_admission_objects()
+        world.api.world.put(deployment, {"spec": {"template": {}}})
+        await world.maintain()
+        assert self.RULES in world.get_admission_objects()
 
     async def test_upgrade_deletes_interim_policies_only_after_updating_the_webhook_configuration(
         self, world

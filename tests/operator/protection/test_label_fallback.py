@@ -45,6 +45,7 @@ async def test_upgrade_stores_the_label_policy_first_and_removes_the_webhook_las
     world = ProtectedCluster(mutating=False)
     await world.maintain()
     world.api.objects[API]["resources"] = [{"name": name} for name in COLLECTIONS]
+    world.clock.forward(timedelta(minutes=1))
     world.api.calls.clear()
     await world.maintain()
     writes = [path for verb, path in world.api.calls if verb.lower() not in ("get", "list")]

@@ -31,8 +31,8 @@ from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.label_policy import LabelPolicyWriter
 from countersign.operator.protection.versions import (
+    WebhookPods,
     are_custom_resources_selected_by_label,
-    has_outdated_webhook_pods,
     is_webhook_configuration_outdated,
 )
 from countersign.policies.agent_label import build_label_policies
@@ -55,6 +55,8 @@ from countersign.policies.suspension import build_suspension_policies
 from countersign.policies.unprotect_warning import build_lost_protection_warning_policies
 from countersign.policies.webhooks.configuration import build_webhook_configuration
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
+
+_REREAD_INTERVAL: Final = 60.0  # seconds
 
 _log: Final = logging.getLogger(__name__)
 
@@ -147,6 +149,8 @@ class AdmissionCompiler:
         self._api_groups: set[str] = set()
         self._observed = observed
         self._older_selectors = True  # until the stored webhook configuration shows otherwise
+        self._webhook_pods = WebhookPods(api, namespace)
+        self._reads: dict[str, tuple[float, JsonObject]] = {}  # each path's expiry and answer
         self._label_policy = LabelPolicyWriter(writer, clock)
         # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
         # the API server rejects that policy, each reconcile needs both variants.
@@ -179,8 +183,8 @@ class AdmissionCompiler:
             self._supports_mutating_policies(),
             self._discover_served_kinds(served, {*NAMESPACE_OWNER_KINDS, *self._owners}),
             self._get_privileged_accounts(identities, environments),
-            has_outdated_webhook_pods(self._api, self._namespace),
-            self._api.get("/api/v1/namespaces/kube-system"),
+            self._webhook_pods.is_any_outdated(),
+            self._read_cached("/api/v1/namespaces/kube-system"),
         )
         if self._older_selectors:
             self._older_selectors = await are_custom_resources_selected_by_label(self._api)
@@ -279,12 +283,21 @@ class AdmissionCompiler:
     def get_seconds_until_policies_loaded(self) -> float:
         return self._writer.get_seconds_until_policies_loaded()
 
+    async def _read_cached(self, path: str) -> JsonObject:
+        """Reads something that hardly ever changes, at most once a minute. Raises ApiError."""
+        now = self._clock.monotonic()
+        expires, answer = self._reads.get(path, (now, {}))
+        if now >= expires:
+            answer = await self._api.get(path)
+            self._reads[path] = (now + _REREAD_INTERVAL, answer)
+        return answer
+
     async def _supports_mutating_policies(self) -> bool:
         """Returns whether the API server serves MutatingAdmissionPolicy v1.
 
-        We ask each time, since an upgrade of the API server can add it.
+        We keep asking, since an upgrade of the API server can add it.
         """
-        listed = await self._api.get(f"/apis/{API}")
+        listed = await self._read_cached(f"/apis/{API}")
         return any(
             get_string(resource, "name") == "mutatingadmissionpolicies"
             for resource in get_list(listed, "resources")

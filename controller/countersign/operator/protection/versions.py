@@ -16,34 +16,51 @@ from countersign.kube.document import get_list, get_mapping, get_string
 from countersign.policies.objects import CONFIGURATION, WEBHOOK_SERVICE, get_collection_path
 
 
-async def has_outdated_webhook_pods(api: Api, namespace: str) -> bool:
-    """Whether any webhook pod lacks the endpoint for the agent rules. Raises ApiError.
+class WebhookPods:
+    """Lists the webhook's pods only while one is outdated, or after their Deployment has changed."""
 
-    The Deployment's template counts too: a rollback changes it seconds before a pod without the
-    endpoint is ready.
-    """
-    try:
-        deployment = await api.get(
-            f"/apis/apps/v1/namespaces/{namespace}/deployments/{WEBHOOK_SERVICE}"
+    def __init__(self, api: Api, namespace: str) -> None:
+        self._api = api
+        self._namespace = namespace
+        # the Deployment's resourceVersion at which no pod was outdated
+        self._current_at: str | None = None
+
+    async def is_any_outdated(self) -> bool:
+        """Whether any webhook pod lacks the endpoint for the agent rules. Raises ApiError.
+
+        The Deployment's template counts too: a rollback changes it seconds before a pod without the
+        endpoint is ready.
+        """
+        try:
+            deployment = await self._api.get(
+                f"/apis/apps/v1/namespaces/{self._namespace}/deployments/{WEBHOOK_SERVICE}"
+            )
+        except NotFoundError:
+            return False  # the webhook runs outside of the cluster
+        version = get_string(deployment, "metadata", "resourceVersion")
+        if version == self._current_at:
+            return False
+        selector = ",".join(
+            f"{key}={value}"
+            for key, value in get_mapping(deployment, "spec", "selector", "matchLabels").items()
         )
-    except NotFoundError:
-        return False  # the webhook runs outside of the cluster
-    selector = ",".join(
-        f"{key}={value}"
-        for key, value in get_mapping(deployment, "spec", "selector", "matchLabels").items()
-    )
-    pods = get_list(
-        await api.get(f"/api/v1/namespaces/{namespace}/pods", query={"labelSelector": selector}),
-        "items",
-    )
-    running = [
-        pod for pod in pods if get_string(pod, "status", "phase") not in ("Failed", "Succeeded")
-    ]
-    answered = (
-        get_string(each, "metadata", "annotations", ANNOTATION_ANSWERS)
-        for each in (get_mapping(deployment, "spec", "template"), *running)
-    )
-    return any(AGENT_RULES_PATH not in paths.split(",") for paths in answered)
+        pods = get_list(
+            await self._api.get(
+                f"/api/v1/namespaces/{self._namespace}/pods", query={"labelSelector": selector}
+            ),
+            "items",
+        )
+        running = [
+            pod for pod in pods if get_string(pod, "status", "phase") not in ("Failed", "Succeeded")
+        ]
+        answered = (
+            get_string(each, "metadata", "annotations", ANNOTATION_ANSWERS)
+            for each in (get_mapping(deployment, "spec", "template"), *running)
+        )
+        if any(AGENT_RULES_PATH not in paths.split(",") for paths in answered):
+            return True
+        self._current_at = version
+        return False
 
 
 async def are_custom_resources_selected_by_label(api: Api) -> bool:
