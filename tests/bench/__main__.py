@@ -6,7 +6,7 @@ something new is in force, what everybody else pays, and how long a restore take
 `write-access`, `accident` and `accident-memory`.
 It fails only on a wrong answer, or on a ratio to a baseline from the same run. The last two parts
 also fail above the chart's memory limit.
-Copy the figures into the tables of docs/reference/performance.md.
+Copy the figures into the tables of docs/reference/performance.md and tests/README.md.
 
 Whatever is compared is measured turn about in one run, so that a machine that gets busy disturbs
 all alike. CPU time is disturbed least.
@@ -27,6 +27,7 @@ from tempfile import TemporaryDirectory
 
 from tests.bench import (
     accident,
+    at_rest,
     bystanders,
     deletions,
     history,
@@ -116,6 +117,7 @@ def main(names: Sequence[str]) -> int:
         "bystanders": bystanders.main,
         "memory": memory.main,
         "large-namespace": large.namespace_main,
+        "at-rest": at_rest.main,
         "list": listing.main,
         "restore": restore.main,
         "large-cluster": large.cluster_main,
