@@ -214,6 +214,8 @@ def _validate_manifest(each: DocsPage, manifest: dict[str, Any]) -> list[str]:
     # tests/e2e/test_gitops.py uses this manifest.
     if each.name == "docs/installation/flux-or-argo-cd.md" and manifest["kind"] == "Application":
         return []
+    if manifest["apiVersion"] == "audit.k8s.io/v1":  # The API server publishes no schema for it.
+        return []
     return find_schema_errors(VERSIONS[-1], manifest)
 
 

@@ -11,7 +11,7 @@ ClusterRole an owner.
 
 The policy exists twice, under two names. The API server reloads policies about once a second, so an
 attacker must have both weakened at the same reload
-(docs/reference/performance.md, the tamper race). A policy in a file on the API server's host
+(tests/README.md, "Race against tampering"). A policy in a file on the API server's host
 removes that race (docs/security/static-manifest.md).
 """
 
