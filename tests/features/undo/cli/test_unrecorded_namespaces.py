@@ -97,3 +97,11 @@ def test_asking_for_deletions_everywhere_fails_if_none_of_that_user_is_recorded(
     register(shop, ACCOUNT)
     delete(shop, create(shop, "key"))
     assert shop.undo(by=by, since=NOW) == status
+
+
+@pytest.mark.parametrize(("error", "status"), [(FORBIDDEN, 0), ("Error from server (Timeout)", 1)])
+def test_unreadable_namespace_is_a_warning_only_if_rbac_hides_it(shop, error, status):
+    record_always(shop)
+    shop.errors["get", "/namespaces/shop"] = error
+    assert shop.undo(namespace="shop", by="erin") == status
+    assert "cannot tell whether" in shop.shown

@@ -139,7 +139,7 @@ def try_reading_collection(
     cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
 ) -> LiveObjects:
     try:
-        documents = _read_collection(cluster, collection, wanted)
+        documents = read_collection(cluster, collection, wanted)
     except KubectlError as error:
         if error.is_forbidden and not collection.namespace and min(wanted).namespace:
             return _try_reading_each_namespace(cluster, wanted)
@@ -157,9 +157,10 @@ def _try_reading_each_namespace(cluster: KubectlClient, wanted: set[ObjectLocati
     return {place: found for part in run_concurrently(*calls) for place, found in part.items()}
 
 
-def _read_collection(
+def read_collection(
     cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
 ) -> list[JsonObject]:
+    """Returns those that exist, from one get or one list. Raises KubectlError."""
     try:
         if len(wanted) == 1:
             return [cluster.send_raw_request("get", min(wanted).api_path)]

@@ -11,12 +11,11 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.grants import build_user
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
-from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
-from countersign.features.undo.cli.read.presence import Present, Unreadable, get_document
+from countersign.features.undo.cli.read.live import list_all_pages, read_collection
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import get_string_map
+from countersign.kube.document import get_name, get_string_map
 
 
 def find_unrecorded_namespace(
@@ -114,19 +113,17 @@ def _select_uncovered(
     in_doubt: bool = False,
 ) -> set[str]:
     """With `in_doubt`, any selector may have matched a namespace that is gone."""
+    kind = ObjectLocation("", "v1", "namespaces", "", "")
+    places = {kind._replace(name=name) for name in names}
+    found = read_collection(cluster, kind, places) if places else []
+    live = {get_name(item): get_string_map(item, "metadata", "labels") for item in found}
     uncovered = set(names)
-    places = [ObjectLocation("", "v1", "namespaces", "", name) for name in names]
-    for place, found in try_reading_live_objects(cluster, places).items():
-        if isinstance(found, Unreadable):
-            raise found.error
-        labels = {"kubernetes.io/metadata.name": place.name}
-        labels |= get_string_map(get_document(found), "metadata", "labels")
+    for name in names:
+        labels = {"kubernetes.io/metadata.name": name, **live.get(name, {})}
         for environment in environments:
-            may_match = in_doubt and place.name not in environment.exclude
-            if environment.covers_namespace(place.name, labels) or (
-                may_match and not isinstance(found, Present)
-            ):
-                uncovered.discard(place.name)
+            may_have_matched = in_doubt and name not in live and name not in environment.exclude
+            if may_have_matched or environment.covers_namespace(name, labels):
+                uncovered.discard(name)
     return uncovered
 
 
