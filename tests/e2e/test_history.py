@@ -189,9 +189,9 @@ def test_undo_fully_restores_an_approved_deletion(cluster, alice, group, what):
     request = delete_with_approval(
         cluster, path("namespaces", name) if what == "namespace" else f"{ledgers}/main"
     )
-    assert ("Lost for good: Pod licenses" in cluster.wait_for(request, "Executed")["kept"]) == (
-        what == "namespace"
-    )
+    lost = cluster.wait_for(request, "Executed")["kept"].partition("Lost for good: ")[2]
+    for loss in ("Pod licenses", "example.com (main)"):
+        assert (loss in lost) == (what == "namespace")
     cluster.api.wait_gone(password, timeout=120)
     said = run_successfully(alice, f"kubectl countersign undo {request} --yes")
     assert (
