@@ -42,7 +42,7 @@ def prune(shop, namespaces):
     return keys
 
 
-def test_one_row_restores_all_and_leaves_room_for_older_rows(shop):
+def test_one_row_restores_all_and_older_rows_are_still_listed(shop):
     theirs = create(shop, "theirs")
     delete(shop, theirs, "erin")
     keys = delete_namespaces(shop, TEAMS) + prune(shop, ["a", "b"])
