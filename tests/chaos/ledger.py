@@ -15,6 +15,9 @@ from tests.controlplane.api import ApiResponse
 # errors can name our API group too, such as a 403 from RBAC that is not loaded yet.
 _OURS = re.compile(r"""webhook "[^"]*countersign|[Pp]olicy '?countersign-""")
 
+LONGEST_CACHE_LAG = 1.0
+"""The seconds after an Approval in which a replica may still deny the change from its cache."""
+
 
 class TrafficKind(StrEnum):
     GUARDED = "agents, guarded"  # Protected changes that nobody has approved.
@@ -32,6 +35,8 @@ class ResponseVerdict(StrEnum):
     UNABLE = "unable"
     # An approved deletion was told to retry, because no operator had retained its data yet.
     DELAYED = "delayed"
+    # A deletion was denied directly after its Approval. Its retry is judged like any other request.
+    JUST_APPROVED = "just approved"
     BLOCKED = "blocked"  # An ordinary request failed because of Countersign.
     SERVER = "server"  # The API server itself failed, during a fault that targets it.
 
@@ -125,6 +130,17 @@ class Ledger:
         if answer is not None and answer.outcome == "NotKept":
             return ResponseVerdict.DELAYED
         return self._classify_failure(answer, ResponseVerdict.UNABLE)
+
+    def classify_approved_deletion(
+        self, answer: ApiResponse | None, seconds_since_approval: float
+    ) -> ResponseVerdict:
+        """An earlier attempt may have deleted the namespace although its response was lost."""
+        if answer is not None:
+            if answer.status in (httpx.codes.NOT_FOUND, httpx.codes.CONFLICT):
+                return ResponseVerdict.RIGHT
+            if answer.outcome == "Pending" and seconds_since_approval <= LONGEST_CACHE_LAG:
+                return ResponseVerdict.JUST_APPROVED
+        return self.signed(answer)
 
     def signature(self, answer: ApiResponse | None) -> ResponseVerdict:
         """Classifies the response to creating a reviewer's Approval.

@@ -318,15 +318,14 @@ class LoadGenerator:
         )
         if not change.signed:
             return
+        approved_at = time.monotonic()
+
+        def judge(answer: ApiResponse | None) -> ResponseVerdict:
+            return self._ledger.classify_approved_deletion(answer, time.monotonic() - approved_at)
+
         change.executed = self._retry_until_right(
-            lambda: actor.ask(
-                TrafficKind.APPROVED,
-                f"delete {change.name}",
-                self._classify_deletion,
-                "DELETE",
-                url,
-            ),
-            self._classify_deletion,
+            lambda: actor.ask(TrafficKind.APPROVED, f"delete {change.name}", judge, "DELETE", url),
+            judge,
         )
         if not change.executed or not self._wait_until_deleted(admin, url):
             return
@@ -353,12 +352,6 @@ class LoadGenerator:
             if verdict is ResponseVerdict.WRONG:
                 break
         return ""
-
-    def _classify_deletion(self, answer: ApiResponse | None) -> ResponseVerdict:
-        """An earlier attempt may have deleted the namespace although its response was lost."""
-        if answer is not None and answer.status in (httpx.codes.NOT_FOUND, httpx.codes.CONFLICT):
-            return ResponseVerdict.RIGHT
-        return self._ledger.signed(answer)
 
     def _fetch_statement(self, reader: LoadClient, request: str) -> str:
         for answer in self._retry_each_second(

@@ -34,9 +34,9 @@ def summarize_fault(
     """`begun` is when the fault started, on the ledger's clock. `whole` is the seconds until every
     replica and node had recovered, or None if they did not.
     """
+    usual = (ResponseVerdict.RIGHT, ResponseVerdict.JUST_APPROVED)
     trouble = max(
-        (each.ended - begun for each in ledger.asked if each.verdict is not ResponseVerdict.RIGHT),
-        default=None,
+        (each.ended - begun for each in ledger.asked if each.verdict not in usual), default=None
     )
     found = _find_violations(ledger, gentle=gentle)
     if trouble is not None and trouble > within:
@@ -53,6 +53,7 @@ def summarize_fault(
         "agents' ordinary work blocked": ledger.count(ResponseVerdict.BLOCKED, *AGENTS),
         "refused because we could not decide": ledger.count(ResponseVerdict.UNABLE),
         "approved deletions told to retry": ledger.count(ResponseVerdict.DELAYED),
+        "denied directly after the approval": ledger.count(ResponseVerdict.JUST_APPROVED),
         "failed with the API server": ledger.count(ResponseVerdict.SERVER),
         "approved changes done": f"{sum(change.done for change in ledger.changes)} of {len(ledger.changes)}",
         "time to recover": "nothing noticed" if trouble is None else f"{max(0.0, trouble):.1f} s",

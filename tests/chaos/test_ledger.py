@@ -3,7 +3,13 @@
 import pytest
 
 from tests.chaos import report
-from tests.chaos.ledger import Ledger, RecordedRequest, ResponseVerdict, TrafficKind
+from tests.chaos.ledger import (
+    ApprovedDeletion,
+    Ledger,
+    RecordedRequest,
+    ResponseVerdict,
+    TrafficKind,
+)
 from tests.controlplane.api import ApiResponse
 
 
@@ -56,3 +62,36 @@ def test_maintenance_may_only_delay_an_approved_deletion_and_not_for_long(
     assert "too little" in too_few_requests
     assert len(found) == bool(complaint)
     assert complaint in "".join(found)
+
+
+def summarize_denials(outcome, seconds_since_approval, *, executed=True):
+    change = ApprovedDeletion("x", signed=True, executed=executed, refused_again=executed)
+    ledger = Ledger(changes=[change])
+    for who in (TrafficKind.AGENTS, TrafficKind.PEOPLE) * report.FEWEST:
+        ledger.asked.append(RecordedRequest(who, "work", 0, 0, ResponseVerdict.RIGHT, ""))
+    for at in seconds_since_approval:
+        verdict = ledger.classify_approved_deletion(build_failure(403, "denied", outcome), at)
+        ledger.asked.append(RecordedRequest(TrafficKind.APPROVED, "delete x", at, at, verdict, ""))
+    return report.summarize_fault("drain", ledger, begun=0, whole=1, gentle=True, within=60)
+
+
+def test_denial_directly_after_the_approval_is_accepted_and_counted():
+    row = summarize_denials("Pending", [0.9])
+    assert row.complaints == []
+    assert row.cells["denied directly after the approval"] == 1
+    assert row.cells["time to recover"] == "nothing noticed"
+
+
+@pytest.mark.parametrize(
+    ("outcome", "seconds", "executed", "expected"),
+    [
+        pytest.param("Pending", [1.1], True, "1 unable", id="too late"),
+        pytest.param("Pending", [0.1, 1.1], True, "1 unable", id="the retry is denied too"),
+        pytest.param("Pending", [0.1], False, "never executed", id="no retry passes"),
+        pytest.param("Rejected", [0.1], True, "1 unable", id="another outcome"),
+        pytest.param("", [0.1], True, "1 unable", id="no decision"),
+    ],
+)
+def test_other_denials_after_the_approval_are_violations(outcome, seconds, executed, expected):
+    [complaint] = summarize_denials(outcome, seconds, executed=executed).complaints
+    assert expected in complaint
