@@ -1,6 +1,7 @@
 """`make chaos` runs Countersign under load on a three-node kind cluster, and injects faults.
 
-It prints a table, and exits with 1 if a guarantee was violated.
+It prints a table, and exits with 1 if a guarantee was violated. The logs of all pods, including
+replaced ones, are saved in build/logs-kind-chaos.
 
 `make chaos CHAOS='frozen drain'` runs the faults whose names contain one of these words. `outages`
 selects the part in which Countersign is completely down.
@@ -20,6 +21,7 @@ from tests.chaos.ledger import Ledger, ResponseVerdict
 from tests.chaos.load import PRECIOUS, WORKPLACE, LoadClient, LoadGenerator
 from tests.chaos.nodes import Nodes
 from tests.chaos.outages import OutageScenarios
+from tests.chaos.podlogs import keep_pod_logs
 from tests.chaos.report import FaultResult, OutageCheck
 from tests.controlplane import people
 from tests.controlplane.api import path
@@ -49,9 +51,13 @@ def main() -> int:
         parser.error(f"there is no such fault: {', '.join(fault.name for fault in FAULTS)}")
     os.environ.setdefault(WORKERS_VARIABLE, WORKERS)
     os.environ.setdefault("COUNTERSIGN_STATE", ".cluster-chaos")
+    progress = Progress()
     try:
-        with running_cluster("kind") as cluster:
-            return run_faults(cluster, wanted, Progress(), outages=not words or OUTAGES in words)
+        with (
+            running_cluster("kind") as cluster,
+            keep_pod_logs(Nodes(cluster), cluster.paths, progress),
+        ):
+            return run_faults(cluster, wanted, progress, outages=not words or OUTAGES in words)
     except HarnessError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1
@@ -178,7 +184,7 @@ def run_fault_under_load(
 def _save_unexpected_responses(fault: Fault, ledger: Ledger, begun: float) -> None:
     """Writes every unexpected response to a file, for later investigation."""
     lines = [
-        f"{each.begun - begun:7.2f} {each.ended - begun:7.2f} {each.verdict:<8} {each.who}: {each.what}: {each.said}"
+        f"{each.begun - begun:7.2f} {each.ended - begun:7.2f} {each.verdict:<13} {each.who}: {each.what}: {each.said}"
         for each in ledger.asked
         if each.verdict != "right"
     ]
