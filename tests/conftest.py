@@ -21,6 +21,7 @@ from tests.controlplane.cluster import running_cluster
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import Layout
 from tests.controlplane.progress import Progress
+from tests.e2e._recording import forget_gaps
 from tests.runner import containment, parts
 
 # Tests must not fail because a machine is slow; `make bench` measures speed. Hypothesis tries the
@@ -155,7 +156,12 @@ def cluster(request):
             except HarnessError as error:
                 print(f"no cluster, so nothing was tested: {error}", file=sys.stderr)
                 pytest.exit("no cluster")
-        request.config.stash[containment.CHECK] = running.check_health
+
+        def finish_file(name):
+            running.check_health(name)
+            forget_gaps(running)
+
+        request.config.stash[containment.CHECK] = finish_file
         yield running
         del request.config.stash[containment.CHECK]
 

@@ -3,7 +3,13 @@
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from countersign.features.undo.history.coverage import RENEWAL_INTERVAL, Period, parse_coverage
+from countersign.features.undo.history.coverage import (
+    RENEWAL_INTERVAL,
+    Coverage,
+    Period,
+    build_coverage_config_map,
+    parse_coverage,
+)
 from countersign.kube.times import render_time
 from tests.controlplane import waiting
 from tests.controlplane.api import path
@@ -47,6 +53,12 @@ def wait_for_evidence(cluster):
 
     waiting.until(is_recording, "the webhook was to be recording", timeout=150)
     return render_time(datetime.now(UTC))
+
+
+def forget_gaps(cluster):
+    """Empties the evidence. An outage would otherwise fail the `undo` of later tests."""
+    if cluster.api.exists(EVIDENCE):
+        cluster.api.patch(EVIDENCE, {"data": build_coverage_config_map(Coverage(), {})["data"]})
 
 
 @contextmanager
