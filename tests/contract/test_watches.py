@@ -213,9 +213,11 @@ async def test_watch_that_keeps_failing_is_reported_until_it_recovers(
     async with run_in_background(watches.run()):
         await wait_until(lambda: len(server.asked) > 3)
         assert watches.list_stopped_watches() == [], "it has only just begun to fail"
-        clock.jump += 3001
-        asked = len(server.asked)
-        await wait_until(lambda: len(server.asked) > asked + 3)
+        # In steps, since a watch that spans a long jump seems to have lasted its full time.
+        for _ in range(7):
+            clock.jump += 430
+            asked = len(server.asked)
+            await wait_until(lambda asked=asked: len(server.asked) > asked + 3)
         [stopped] = watches.list_stopped_watches()
         assert stopped.startswith("namespaces (")
         assert error in stopped
