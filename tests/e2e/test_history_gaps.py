@@ -10,7 +10,7 @@ import pytest
 
 from countersign.http.server import MAX_CONNECTIONS
 from tests.compatibility import released
-from tests.controlplane import chart, waiting
+from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique_name
 from tests.controlplane.paths import ROOT
@@ -108,7 +108,8 @@ def test_rollback_is_no_gap_and_hides_none(own, undo, tmp_path):
     def switch(command, tree):
         page = "docs/installation/upgrade.md"
         [_] = _life.run_documented_commands(own, "alice", page, only=command)
-        for process in chart.PROCESSES:
+        # Unlike a rollout, this stops the only webhook pod. A new operator would store that as a gap.
+        for process in ("webhook", "operator"):
             _versions.replace_process(own, process, tree)
         _versions.wait_until_working(own, tree)
 
