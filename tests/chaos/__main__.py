@@ -61,6 +61,9 @@ def main() -> int:
     except HarnessError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        print("\nInterrupted.", file=sys.stderr)
+        return 130
 
 
 def run_faults(
