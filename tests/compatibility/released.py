@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane.paths import ROOT
 
-LATEST: Final = "d65a1d59"
+LATEST: Final = "68731625"
 """The release whose upgrade, rollback and plugin every run tests.
 
 After you change it, run `python -m tests.compatibility.samples`, and then

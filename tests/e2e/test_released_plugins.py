@@ -30,6 +30,7 @@ EARLIER = (
     "47bd14f5",
     "9926b485",
     "47a7c422",
+    "d65a1d59",
 )
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 
