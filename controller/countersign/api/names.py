@@ -184,6 +184,8 @@ STOPPED_WATCHES_WARNING: Final = "countersign: these watches have stopped: "
 """Begins a further warning in that response, if a watch of the webhook has stopped."""
 WATCH_STOPPED: Final = "WatchStopped"
 """The reason of every condition that reports a stopped watch (operator/watch_health.py)."""
+NAMESPACES_LABELLED: Final = "NamespacesLabelled"
+"""An environment has this condition, as False, while some of its namespaces lack their label."""
 
 
 def derive_cluster_name(kube_system_uid: str) -> str:

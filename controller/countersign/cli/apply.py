@@ -12,7 +12,7 @@ from difflib import unified_diff
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from countersign.api.names import API_VERSION, MANUAL
+from countersign.api.names import API_VERSION, MANUAL, NAMESPACES_LABELLED
 from countersign.api.sentences import DRY_RUN
 from countersign.api.views import read_environment
 from countersign.cli.accounts import warn_of_missing_accounts, warn_of_unregistered_sponsors
@@ -287,6 +287,7 @@ def wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
             if "timed out waiting" not in error.answer:
                 raise
         else:
+            _check_namespaces_are_labelled(cluster, document)
             return
         stored = read_environment(get_existing_object(cluster, document))
         condition = stored.conditions.current.get("InForce")
@@ -298,6 +299,20 @@ def wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
         f"{kind} {name} was applied, but is not in force after a minute, so the remaining objects were not applied. To see why, run: {get_program_name()} doctor\n"
         "Then run the same command again to continue."
     )
+
+
+def _check_namespaces_are_labelled(cluster: KubectlClient, document: JsonObject) -> None:
+    """Raises CountersignError if this is an environment whose namespaces lack their label.
+
+    `InForce` is true all the same. The operator writes both conditions at once.
+    """
+    if document["kind"] != "ProtectedEnvironment":
+        return
+    stored = read_environment(get_existing_object(cluster, document))
+    if condition := stored.conditions.current.get(NAMESPACES_LABELLED):
+        raise CountersignError(
+            f"ProtectedEnvironment {stored.name} is stored, but its protection is incomplete. {condition.message}"
+        )
 
 
 def get_existing_object(cluster: KubectlClient, document: JsonObject) -> JsonObject:

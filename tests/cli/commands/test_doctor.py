@@ -458,6 +458,13 @@ def test_doctor_shows_the_conditions_that_the_operator_reports():
     ]
 
 
+def test_doctor_fails_while_a_protected_namespace_lacks_its_label():
+    unlabelled = {"type": "NamespacesLabelled", "status": "False", "message": "Allow the label."}
+    environment = build_environment(status={"conditions": [GOOD, unlabelled]})
+    findings = collect_findings(build_cluster(environment), NOW)
+    assert get_messages(findings, FindingState.FAILED) == ["environment default: Allow the label."]
+
+
 def test_doctor_advises_registering_only_accounts_that_belong_to_no_gitops_tool():
     lines = [
         f"{account} may delete namespaces everywhere"

@@ -282,3 +282,25 @@ def test_retain_volumes_is_written_only_when_asked_for_and_then_stays():
     assert "retainVolumes" not in build_environment_manifest("shop")["spec"]
     old = build_environment_manifest("shop", retain_volumes="Always")
     assert build_environment_manifest("shop", 3, old=old)["spec"]["retainVolumes"] == "Always"
+
+
+def test_protect_fails_each_time_while_a_namespace_lacks_its_label(monkeypatch, capsys):
+    cluster = FakeKubectl(PAYMENTS, *map(build_reviewer, ("alice", "bob", "carol")))
+    for module in ("commands.protect", "apply"):
+        monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
+    condition = {"type": "NamespacesLabelled", "status": "False", "message": "Allow the label."}
+    status = {"conditions": [condition]}
+    store = cluster.put
+    monkeypatch.setattr(cluster, "put", lambda document: store({**document, "status": status}))
+    command = ["protect", "payments", "--from", "People", "--yes"]
+
+    for _ in range(2):
+        assert main(command) == 1
+        printed = capsys.readouterr()
+        assert "its protection is incomplete. Allow the label." in printed.err
+        assert "in force" not in printed.out
+        assert "now apply" not in printed.out
+    assert len(cluster.written) == 1
+
+    cluster.objects["protectedenvironments", "", "payments"]["status"] = {}
+    assert main(command) == 0

@@ -9,6 +9,7 @@ from typing import Any, cast
 import pytest
 
 from countersign.api.names import LABEL_PROTECTED, MANUAL
+from countersign.api.status import read_conditions
 from countersign.api.types import Meta, ProtectFrom, Registration, ReviewerKey, Selector
 from countersign.kube.api import ApiError
 from countersign.kube.times import render_time
@@ -415,6 +416,67 @@ class TestApplyingThePlan:
         assert ": payments. Exclude them" in reconcile()["NamespacesLabelled"]
         operator.api.failing.clear()
         assert "NamespacesLabelled" not in reconcile()
+
+    def find_label_conditions(self, story):
+        """Returns each environment's `NamespacesLabelled`, by the environment's name."""
+        return {
+            environment["metadata"]["name"]: condition
+            for environment in story.world.list_objects("protectedenvironments")
+            for condition in environment["status"]["conditions"]
+            if condition["type"] == "NamespacesLabelled"
+        }
+
+    @pytest.mark.parametrize("level", ["People", "Everyone"])
+    def test_denied_label_is_reported_by_the_environments_that_need_it(
+        self, story, operator, level
+    ):
+        for name, tier, protect_from in (
+            ("strict", "a", level),
+            ("agents-only", "a", "Agents"),
+            ("elsewhere", "b", level),
+        ):
+            namespaces = {"selector": {"matchLabels": {"tier": tier}}}
+            story.add_environment(name, protectFrom=protect_from, namespaces=namespaces)
+        story.world.create("namespaces", "shop", labels={"tier": "a"})
+        story.world.create("namespaces", "bank", labels={"tier": "b"})
+        operator.api.failing["PATCH", "/api/v1/namespaces/shop"] = ApiError(403, "not listed")
+        operator.reconcile_once(operator.protection)
+        found = self.find_label_conditions(story)
+        assert found.keys() == {"strict", "default"}
+        assert ": shop. Exclude them" in found["strict"]["message"]
+        assert found["strict"]["message"].endswith("not listed")
+        affected = story.world.get("protectedenvironments", "strict")["status"]
+        unaffected = story.world.get("protectedenvironments", "elsewhere")["status"]
+        assert read_conditions(affected)["InForce"] == read_conditions(unaffected)["InForce"]
+
+        operator.api.failing.clear()
+        operator.reconcile_once(operator.protection)
+        assert self.find_label_conditions(story) == {}
+
+    def test_label_that_fails_because_another_webhook_is_down_is_reported(self, story, operator):
+        story.update_spec("protectedenvironments", "default", protectFrom="People")
+        operator.api.failing["PATCH", "/api/v1/namespaces/payments"] = ApiError(500, "no answer")
+        with pytest.raises(ApiError, match="no answer"):
+            operator.reconcile_once(operator.protection)
+        assert self.find_label_conditions(story)["default"]["reason"] == "NotWritten"
+
+    def test_label_that_a_mutating_webhook_drops_is_reported(self, story, operator, monkeypatch):
+        patch = operator.api.patch
+
+        async def drop_labels(path, body, **options):
+            return await patch(path, {} if "/namespaces/" in path else body, **options)
+
+        monkeypatch.setattr(operator.api, "patch", drop_labels)
+        story.update_spec("protectedenvironments", "default", protectFrom="People")
+        operator.reconcile_once(operator.protection)
+        assert "has reverted the write" in self.find_label_conditions(story)["default"]["message"]
+
+    def test_label_that_cannot_be_removed_leaves_nothing_unprotected(self, story, operator):
+        story.world.create("namespaces", "shop", labels={LABEL_PROTECTED: "People"})
+        operator.api.failing["PATCH", "/api/v1/namespaces/shop"] = ApiError(403, "managed")
+        operator.reconcile_once(operator.protection)
+        assert ("PATCH", "/api/v1/namespaces/shop") in operator.api.calls
+        assert self.find_label_conditions(story) == {}
 
     def test_failure_to_write_policies_is_reported_in_the_status_as_not_enforced(
         self, story, operator, monkeypatch

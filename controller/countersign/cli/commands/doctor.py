@@ -15,7 +15,13 @@ from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
 from countersign.api.history import get_history_namespace
-from countersign.api.names import DEFAULT_ENVIRONMENT, GROUP, MANUAL, WATCH_STOPPED
+from countersign.api.names import (
+    DEFAULT_ENVIRONMENT,
+    GROUP,
+    MANUAL,
+    NAMESPACES_LABELLED,
+    WATCH_STOPPED,
+)
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.status_types import ReportedBypass, StatusCondition
 from countersign.api.views import AgentView, EnvironmentView, read_agent, read_environment
@@ -72,6 +78,7 @@ _EXAMPLES: Final = """\
 """
 _OPERATOR_SELECTOR: Final = "--field-selector=metadata.name=countersign-operator"
 _GOOD_IF_FALSE: Final = frozenset({"LockedDown", "GlassBroken"})
+_FAILED_UNLESS_TRUE: Final = frozenset({"InForce", NAMESPACES_LABELLED})
 _RETRY_REMEDY: Final = "run doctor again in a few seconds"
 _REMEDIES: Final = {
     "CertificateGood": f"{MANUAL}operations.md#countersigncertificateends",
@@ -360,7 +367,7 @@ def _convert_condition_to_finding(
     if condition_type in ("Held", "Suspended") and condition.status == "False":
         # `_warn_of_direct_bypasses` and `check_suspensions` report these conditions, with remedies
         return None
-    state = FindingState.FAILED if condition_type == "InForce" else FindingState.CHECK
+    state = FindingState.FAILED if condition_type in _FAILED_UNLESS_TRUE else FindingState.CHECK
     remedy = _REMEDIES.get(condition.reason) or _REMEDIES.get(condition_type, "")
     return Finding(state, condition.message, remedy, bypass=condition_type == "Held")
 

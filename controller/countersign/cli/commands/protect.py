@@ -183,9 +183,8 @@ def protect_command(arguments: Sequence[str]) -> int:
             f"This environment will require {_DEFAULT_REQUIRED} approvals, the default of `protect`. To change that, add --required NUMBER."
         )
     status = apply_or_print_manifests(options, [document], replace=True)
-    if "agentWrites" in document["spec"]:
-        # Also if nothing has changed: the user may grant writes once this command has succeeded.
-        wait_until_enforced(cluster, document)
+    # Also if nothing has changed: an earlier run may have failed after it stored the environment.
+    wait_until_enforced(cluster, document)
     from countersign.cli.commands import protect_summary  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     for line in chain(

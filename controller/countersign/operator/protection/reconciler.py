@@ -17,13 +17,16 @@ from typing import Final, Protocol
 from countersign.api.names import (
     API_ROOT,
     DEFAULT_ENVIRONMENT,
+    GROUP,
     LABEL_PROTECTED,
     MANUAL,
+    NAMESPACES_LABELLED,
 )
 from countersign.api.protection_levels import compute_namespace_protection_label
 from countersign.api.types import (
     AgentIdentity,
     ProtectedEnvironment,
+    ProtectFrom,
     Registration,
     Reviewer,
 )
@@ -36,6 +39,7 @@ from countersign.decision.write_access_selectors import (
     list_label_selectors,
 )
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
+from countersign.kube.document import get_string_map
 from countersign.kube.words import format_truncated_list
 from countersign.operator.events import ApiEventRecorder
 from countersign.operator.metrics import OperatorMetrics
@@ -84,7 +88,7 @@ class AuthorizerFiles(Protocol):
 _log = logging.getLogger(__name__)
 
 _ENVIRONMENTS: Final = f"{API_ROOT}/protectedenvironments"
-_NAMESPACES_LABELLED: Final = "NamespacesLabelled"
+_UNPROCESSABLE: Final = 422
 _MAX_NAMESPACES_LISTED: Final = 5
 
 
@@ -240,18 +244,44 @@ def _build_enough_reviewers_condition(
     )
 
 
-def _add_denied_labels(report: StatusReport, denied: Mapping[str, ApiError]) -> StatusReport:
-    """Names the namespaces whose label was denied, if this is the report on `default`."""
-    if (report.plural, report.meta.name) != ("protectedenvironments", DEFAULT_ENVIRONMENT):
+def _find_unlabelled_namespaces(
+    snapshot: Snapshot, failed_names: Iterable[str]
+) -> dict[str, list[str]]:
+    """Returns, for each environment, the namespaces whose missing label it depends on.
+
+    `failed_names` are the namespaces whose label could not be written. Agents are matched without
+    the label, so an environment that protects only from them is not affected. `default` also
+    reports on the whole installation, and so gets the namespaces of all environments.
+    """
+    unlabelled: dict[str, list[str]] = {}
+    for name in sorted(snapshot.namespaces.keys() & failed_names):
+        affected = set()
+        for environment in snapshot.environments.values():
+            is_covered = environment.covers_namespace(name, snapshot.namespaces[name].labels)
+            if is_covered and environment.protect_from is not ProtectFrom.AGENTS:
+                affected |= {environment.meta.name, DEFAULT_ENVIRONMENT}
+        for environment_name in affected:
+            unlabelled.setdefault(environment_name, []).append(name)
+    return unlabelled
+
+
+def _add_label_condition(
+    report: StatusReport, unlabelled: Mapping[str, Sequence[str]], errors: Mapping[str, ApiError]
+) -> StatusReport:
+    """Adds `NamespacesLabelled=False` to an affected environment's report, or else removes it."""
+    if report.plural != "protectedenvironments":
         return report
-    if not denied:
-        return replace(report, removed=(_NAMESPACES_LABELLED,))
-    names = sorted(denied)
+    names = unlabelled.get(report.meta.name)
+    if not names:
+        return replace(report, removed=(NAMESPACES_LABELLED,))
+    error = errors[names[0]]
     message = (
-        f"People and machines may need no approval in these namespaces, because the operator may not write their label {LABEL_PROTECTED}: {format_truncated_list(names, _MAX_NAMESPACES_LISTED)}. "
-        f"Exclude them from their environments, or allow the write. The API server said: {denied[names[0]]}"
+        f"People and machines may need no approval in these namespaces, because the operator could not write their label {LABEL_PROTECTED}: {format_truncated_list(names, _MAX_NAMESPACES_LISTED)}. "
+        f"Exclude them from their environments, or let your other policies and webhooks allow labels with the prefix {GROUP}/. "
+        f"The operator retries every few seconds. The error was: {error}"
     )
-    condition = Condition(_NAMESPACES_LABELLED, holds=False, reason="Denied", message=message)
+    reason = "Denied" if error.is_denial else "NotWritten"
+    condition = Condition(NAMESPACES_LABELLED, holds=False, reason=reason, message=message)
     return replace(report, conditions=(*report.conditions, condition))
 
 
@@ -344,9 +374,9 @@ class ProtectionReconciler:
         failed = await self._update_authorizer_files(identities, bundle) or failed
         errors = await self._apply_protection_plan(made)
         # A denied label is no failure, since some providers let nobody write their namespaces.
-        denied = {name: error for name, error in errors.items() if error.is_denial}
         failed = next((error for error in errors.values() if not error.is_denial), failed)
-        reports = [_add_denied_labels(report, denied) for report in made.reports]
+        unlabelled = _find_unlabelled_namespaces(snapshot, errors)
+        reports = [_add_label_condition(report, unlabelled, errors) for report in made.reports]
         due = await self._write_statuses_once_policies_loaded(reports)
         if failed is not None:
             raise failed
@@ -467,7 +497,7 @@ class ProtectionReconciler:
         self, namespace: str, protection_level: str | None
     ) -> ApiError | None:
         try:
-            await self._api.patch(
+            stored = await self._api.patch(
                 f"/api/v1/namespaces/{namespace}",
                 {"metadata": {"labels": {LABEL_PROTECTED: protection_level}}},
             )
@@ -476,6 +506,8 @@ class ProtectionReconciler:
         except ApiError as error:
             _log.warning("cannot label the namespace %s: %s", namespace, error)
             return error
+        if get_string_map(stored, "metadata", "labels").get(LABEL_PROTECTED) != protection_level:
+            return ApiError(_UNPROCESSABLE, "a mutating policy or webhook has reverted the write")
         return None
 
 
