@@ -391,7 +391,11 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
         "apiVersion": "v1",
         "kind": "List",
         "items": build_agent_manifests(
-            "scout", ["alice"], allowed_namespaces=["default"], users_who_may_run=["alice"]
+            "scout",
+            ["alice"],
+            allowed_namespaces=["default"],
+            read_namespaces=["kube-public"],
+            users_who_may_run=["alice"],
         ),
     }
     own.kubectl("admin", "apply", "-f", "-", stdin=json.dumps(added)).check_returncode()

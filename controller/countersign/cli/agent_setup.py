@@ -67,6 +67,7 @@ def build_agent_manifests(
             _build_role_binding(f"agent-{name}", AGENT_ROLE, [account], place)
             for place in write_scopes
         ),
+        # deploy/remove-records finds these bindings by their prefix.
         *(
             _build_role_binding(f"read-agent-{name}", _READ_ROLE, [account], place)
             for place in read_namespaces
