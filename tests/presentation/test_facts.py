@@ -1,10 +1,16 @@
 """What reviewers read about one change request, and about a batch."""
 
+from datetime import timedelta
+
 import pytest
 
+from countersign.api.retention import Retention
+from countersign.api.status import build_loss_status_fields, build_retention_status_fields
+from countersign.api.status_types import Loss, LossKind, LossList
 from countersign.api.types import Change, Losses, Target
 from countersign.api.v1alpha1.change_request import render_change_request
 from countersign.features.notifications.messages import build_request_notification
+from countersign.kube.times import render_time
 from countersign.presentation.batches import describe_batch
 from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.contents import list_deleted_resources_for_table
@@ -125,6 +131,47 @@ def test_deletion_is_shown_as_restorable_only_if_the_operators_status_says_so(
     request = make_deletion({**build_reviewed_status(), "impact": {"pods": 2}, "kept": kept}, *kind)
     assert read_facts(request)["Deletes"] == expected
     assert must_reviewer_type_target_name(request, NOW) is is_irreversible
+
+
+@pytest.mark.parametrize(
+    ("kind", "sizes", "retention", "begins"),
+    [
+        (
+            CLAIM,
+            [""],
+            {"span": "7d", "objects": "a copy of it"},
+            f"1 PersistentVolumeClaim. {RESTORABLE}",
+        ),
+        (CLAIM, [""], {}, "Permanently lost: the object. 1 PersistentVolumeClaim."),
+        (NAMESPACE, ["", ""], {}, f"Permanently lost: {EVERYTHING}"),
+        (NAMESPACE, ["2Gi", ""], {}, "2 GiB on 1 volume. Permanently lost."),
+    ],
+    ids=["recorded", "not recorded", "in a namespace", "beside a bound one"],
+)
+def test_pvc_without_a_volume_is_not_counted_as_one(kind, sizes, retention, begins):
+    pvcs = tuple(Loss(LossKind.CLAIM, f"a/data-{n}", size) for n, size in enumerate(sizes))
+    status = {
+        **build_reviewed_status(),
+        **build_loss_status_fields(LossList(pvcs)),
+        **build_retention_status_fields(Retention(**retention)),
+    }
+    request = make_deletion(status, *kind, losses=Losses(len(sizes), 0))
+    assert read_facts(request)["Deletes"].startswith(begins)
+
+
+def make_namespace_deletion_listed(minutes_ago):
+    status = build_reviewed_status()
+    status["review"]["at"] = render_time(NOW - timedelta(minutes=minutes_ago))
+    return make_deletion(status)
+
+
+def test_review_of_a_namespace_says_when_custom_resources_were_listed_once_that_is_long_ago():
+    recent = make_namespace_deletion_listed(10)
+    old = make_namespace_deletion_listed(11)
+    assert SECRETS in read_facts(recent)["Deletes"]
+    note = f"{OPERATORS} Custom resources were listed 11 minutes ago, so newer ones are not shown."
+    assert note in read_facts(old)["Deletes"]
+    assert (note,) in describe_batch([recent, old], NOW).caveats
 
 
 def test_volume_that_the_operator_does_not_retain_is_shown_as_permanently_lost():

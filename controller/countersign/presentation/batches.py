@@ -17,7 +17,7 @@ from countersign.presentation.change_requests import (
     format_time_ago,
 )
 from countersign.presentation.comments import COMMENTS, list_comments
-from countersign.presentation.contents import OPERATORS_MAY_DELETE, describe_secrets
+from countersign.presentation.contents import describe_custom_resources, describe_secrets
 from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
@@ -139,7 +139,7 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
         rows.append(BatchRow(request, title, lines))
     caveats: list[Line] = []
     if namespaces := [each for each in requests if each.is_deletion and each.target.is_namespace]:
-        caveats = [(OPERATORS_MAY_DELETE,), (describe_secrets(namespaces),)]
+        caveats = [(describe_custom_resources(namespaces, now),), (describe_secrets(namespaces),)]
     shared = _list_shared_facts(requests, common, caveats, now)
     return Batch(format_batch_title(requests), rows, shared, caveats)
 

@@ -1,11 +1,13 @@
 """The objects that a deletion removes, as one sentence and as a table."""
 
 from collections.abc import Iterable
+from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.sentences import names_lost_pod
 from countersign.api.status_types import Loss, LossKind
+from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.recoverability import are_secrets_restorable, format_size
 from countersign.presentation.request_view import ContentsView, RequestView, TargetView
 from countersign.presentation.text import format_count
@@ -15,8 +17,7 @@ _KINDS: Final = {kind.partition(".")[0]: name for kind, name in KIND_NAMES.items
 _ORDER: Final = {resource: place for place, resource in enumerate(_KINDS)}
 _CA_BUNDLES: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
 """ConfigMaps that the cluster creates in every namespace."""
-OPERATORS_MAY_DELETE: Final = "Operators may permanently delete what custom resources stand for."
-"""Every namespace's review says this, since we may not list most custom resources."""
+_RECENT_LISTING: Final = timedelta(minutes=10)
 
 
 class ResourceRow(NamedTuple):
@@ -58,6 +59,18 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
     if has_lost_pods and not summary:
         return "Objects other than Pods"
     return summary
+
+
+def describe_custom_resources(namespace_deletions: Iterable[RequestView], now: datetime) -> str:
+    """Warns of these namespaces' custom resources, most of which Countersign may not list.
+
+    The operator lists the others only once, so this also says if that was long ago.
+    """
+    warning = "Operators may permanently delete what custom resources stand for."
+    listed_at = min((request.review.at or now for request in namespace_deletions), default=now)
+    if now - listed_at <= _RECENT_LISTING:
+        return warning
+    return f"{warning} Custom resources were listed {format_time_ago(listed_at, now)}, so newer ones are not shown."
 
 
 def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:

@@ -19,7 +19,7 @@ from countersign.api.usernames import omit_short_names
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
-    OPERATORS_MAY_DELETE,
+    describe_custom_resources,
     describe_secrets,
     may_namespace_contain_only_secrets,
     summarize_namespace_objects,
@@ -154,7 +154,7 @@ def describe_deletion(change_request: RequestView, now: datetime) -> Fact:
         and change_request.is_deletion
         and not change_request.retention.is_restored
     ):
-        lines += _describe_object_recovery(change_request, recoverability)
+        lines += _describe_object_recovery(change_request, recoverability, now)
     return Fact("Deleted" if change_request.outcome == Outcome.EXECUTED else DELETES, lines)
 
 
@@ -192,7 +192,7 @@ def _describe_data_recovery(recoverability: Recoverability) -> Line:
 
 
 def _describe_object_recovery(
-    change_request: RequestView, recoverability: Recoverability
+    change_request: RequestView, recoverability: Recoverability, now: datetime
 ) -> list[Line]:
     target = change_request.target
     if target.kind in ("persistentvolumeclaims", "persistentvolumes") and recoverability.data:
@@ -218,7 +218,7 @@ def _describe_object_recovery(
         lines.append(("What it has deployed stays, because it has no finalizer of Argo CD.",))
     if not target.is_namespace:
         return lines
-    lines.append((OPERATORS_MAY_DELETE,))
+    lines.append((describe_custom_resources([change_request], now),))
     secrets = describe_secrets([change_request])
     if may_namespace_contain_only_secrets(change_request):
         warning = " The namespace may hold the only copy of a key or password."

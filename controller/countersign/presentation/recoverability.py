@@ -129,16 +129,28 @@ def are_secrets_restorable(request: RequestView) -> bool:
 
 def format_volume_size_and_count(change_request: RequestView) -> str:
     """Such as "500 GiB on 1 volume"; "" if the target has no volume."""
-    count, size = (
-        change_request.retention.volume_count or change_request.volumes,
-        _format_total_size(change_request),
-    )
+    count = change_request.retention.volume_count or _count_bound_pvcs(change_request)
+    size = _format_total_size(change_request)
     volumes = format_count(count, "volume") if count else ""
     data = f"{size} on {volumes}" if size and volumes else volumes
     may_survive = any(loss.may_survive for loss in change_request.losses.items)
     if may_survive and change_request.retention.volume_count:
         return f"Up to {data}"
     return data
+
+
+def _count_bound_pvcs(change_request: RequestView) -> int:
+    """Returns the signed number of volumes, unless that includes PVCs without a volume.
+
+    Those have no size. The status lists the largest first, so all bound ones come before them.
+    """
+    pvcs = [
+        loss
+        for loss in change_request.losses.items
+        if loss.kind is LossKind.CLAIM and not loss.may_survive
+    ]
+    bound = [pvc for pvc in pvcs if pvc.size]
+    return len(bound) if len(bound) < len(pvcs) else change_request.volumes
 
 
 def _format_total_size(change_request: RequestView) -> str:

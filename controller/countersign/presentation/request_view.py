@@ -244,10 +244,19 @@ class RequestView(NamedTuple):
         return [approval.reviewer for approval in self.approvals]
 
     def is_eligible(self, reviewer: str) -> bool:
-        """Returns whether this Reviewer may approve the request, as far as the status shows."""
-        return _may_include(self.eligible_reviewers or (), reviewer)
+        """Returns whether this Reviewer may approve the request, as far as is known.
+
+        Until the operator has written the status, only those are ruled out whom the request names
+        as its requester or sponsors.
+        """
+        if self.eligible_reviewers is None:
+            involved = (self.requester.username, *self.requester.sponsors)
+            return bool(reviewer) and reviewer not in involved
+        return _may_include(self.eligible_reviewers, reviewer)
 
     def awaits_approval_by(self, reviewer: str) -> bool:
+        if self.eligible_reviewers is None:
+            return self.is_eligible(reviewer)
         return _may_include(self.remaining_reviewers, reviewer) and reviewer not in self.approvers
 
     def awaits_self_confirmation_by(self, reviewer: str) -> bool:

@@ -60,6 +60,23 @@ def test_status_of_an_older_operator_waits_for_every_eligible_reviewer(listed):
     assert listed(desk).startswith("Waiting for you, bob:")
 
 
+@pytest.mark.parametrize(
+    ("requester", "title"),
+    [
+        (Requester("kiro", "kiro", ("kiro",), ("alice",)), "Waiting for you, bob:"),
+        (KIRA, "Waiting for other reviewers:"),
+        (Requester("bob", "bob"), "Waiting for other reviewers:"),
+    ],
+    ids=["uninvolved", "sponsor", "requester"],
+)
+def test_request_that_the_operator_has_not_seen_waits_for_whoever_is_not_involved(
+    listed, requester, title
+):
+    desk = FakeReviewKubectl(build_change_request(requester=requester))
+    desk.objects["changerequests", "", PAYMENTS]["status"] = {"outcome": "Pending"}  # the default
+    assert listed(desk).startswith(title)
+
+
 def test_requests_that_the_user_can_approve_are_listed_first(listed):
     desk = FakeReviewKubectl(BILLING, build_change_request()).mark_all_harmless()
     desk.set_status(PAYMENTS, **build_reviewed_status("Serving", lost="load balancer payments/web"))

@@ -163,7 +163,7 @@ def test_request_approved_within_seconds_still_notifies_the_other_reviewers(stor
     assert story.sign(request).allowed
     story.world.delete("namespaces", "payments")
     assert notifying.run()["a://carol"].startswith(
-        "Deleted: namespace payments on prod-eu-1\nApproved by bob, and executed."
+        "Deleted: namespace payments on prod-eu-1\nApproved by bob. The target has since been deleted."
     )
 
 

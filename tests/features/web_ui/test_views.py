@@ -34,6 +34,18 @@ def test_inbox_asks_only_the_reviewers_whose_approval_would_help(pages):
     assert b"<h2>Waiting for other reviewers" in pages.render_inbox("bob.smith").body
 
 
+def test_request_without_a_status_waits_for_the_viewer_who_can_then_decide(document):
+    del document["status"]
+    cache = WebUiCache(HOST)
+    cache.handle_reviewer_event("MODIFIED", build_reviewer_document())
+    cache.handle_request_event("MODIFIED", document)
+    pages = PageRenderer(cache, ManualClock(InMemoryCluster(NOW)), HOST, HOUR)
+    inbox = pages.render_inbox("bob.smith").body
+    assert b"<h2>Waiting for you" in inbox
+    assert b"other reviewers" not in inbox
+    assert b'value="Approve"' in pages.render_change_request_page("bob.smith", [document]).body
+
+
 def test_request_names_the_missing_team_and_still_lets_others_decide(pages, document):
     page = pages.render_change_request_page("bob.smith", [document]).body
     assert b"Environment pci lacks 1 approval from team security." in page

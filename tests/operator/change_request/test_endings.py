@@ -55,7 +55,7 @@ def test_approved_request_becomes_executed_once_its_target_is_deleted(story, ope
     status = reconcile_requests(operator)
     assert (status["outcome"], status["message"]) == (
         "Executed",
-        "Approved by bob, and executed.",
+        "Approved by bob. The target has since been deleted.",
     )
     assert get_condition_statuses(status) == {"Approved": "True", "Settled": "True"}
     assert list_event_reasons(operator)[-1] == "Executed"

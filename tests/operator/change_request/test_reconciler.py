@@ -306,7 +306,7 @@ def test_request_stays_executed_after_key_removal(story, operator, seen_between)
     status = reconcile_requests(operator, after=MINUTE)
     assert (status["outcome"], status["message"]) == (
         "Executed",
-        "Approved by bob and carol, and executed.",
+        "Approved by bob and carol. The change has since been made.",
     )
 
 

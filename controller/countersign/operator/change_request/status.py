@@ -162,9 +162,12 @@ def determine_change_request_outcome(
     """
     is_rejected = state.phase is RequestPhase.REJECTED
     if not is_rejected and target_observation.done and approvers:
-        return RequestOutcome(
-            Outcome.EXECUTED, f"Approved by {join_names_with_and(approvers)}, and executed."
-        )
+        # The operator sees only the result. Somebody other than the requester may have caused it.
+        result = "The change has since been made."
+        if target_observation.gone:
+            result = "The target has since been deleted."
+        message = f"Approved by {join_names_with_and(approvers)}. {result}"
+        return RequestOutcome(Outcome.EXECUTED, message)
     if not is_rejected and target_observation.gone:
         return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
     is_open_access = state.phase is RequestPhase.USABLE and request.target.is_write_access

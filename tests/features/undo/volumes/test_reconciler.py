@@ -393,3 +393,35 @@ def test_volumes_stay_retained_if_the_operator_fails_before_writing_the_status(s
         "Executed",
         f"Kept for 7d after the deletion: 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}.",
     )
+
+
+def request_deletion_of_pvc(story):
+    request = story.world.build_deletion_request(
+        KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
+    )
+    return get_change_request_name(story.main.ask(request))
+
+
+def test_pvc_without_a_volume_is_promised_like_any_other_object(story, operator):
+    story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
+    request = request_deletion_of_pvc(story)
+    pending = reconcile_with_retention(operator)
+    assert pending["kept"] == "Kept for 7d after the deletion: a copy of it."
+    story.sign(request)
+    assert reconcile_with_retention(operator)["kept"] == "Kept until 2026-11-29: a copy of it."
+
+
+def test_pvc_that_gets_a_volume_while_its_request_waits_is_retained_with_it(story, operator):
+    pvc = story.world.create("persistentvolumeclaims", "ledger", namespace="payments")
+    request = request_deletion_of_pvc(story)
+    reconcile_with_retention(operator)
+    reference = {"namespace": "payments", "name": "ledger", "uid": pvc["metadata"]["uid"]}
+    spec = {
+        "persistentVolumeReclaimPolicy": "Delete",
+        "capacity": {"storage": "50Gi"},
+        "claimRef": reference,
+    }
+    story.world.create("persistentvolumes", "late", spec=spec, status={"phase": "Bound"})
+    story.sign(request)
+    assert reconcile_with_retention(operator)["kept"] == "Kept until 2026-11-29: 1 volume, 50 GiB."
+    assert get_retention_state(story.world, "late") == ("Retain", True)

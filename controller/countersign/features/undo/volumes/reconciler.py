@@ -179,6 +179,10 @@ class RetentionReconciler:
     def _describe_recorded_objects(self, change_request: ChangeRequest) -> str:
         if not self._history.enabled:
             return ""
+        target = change_request.target
+        pvc_uids = (volume.claim_uid for volume in self._store.volumes.values())
+        if target.kind == PVCS and target.uid not in pvc_uids:
+            return "a copy of it"  # Any other PVC is saved and restored with its volume.
         return describe_objects_saved_in_history(change_request, secrets=self._history.secrets)
 
     def _promise_objects(self, request: ChangeRequest, retention: Retention) -> Retention:
