@@ -99,10 +99,24 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
         f"Give a reason if you can: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
     assert last == (
-        "It needs 2 approvals (0 of 2). It would also delete 2 PVCs. "
+        "It needs 2 approvals (0 of 2). You may be unable to create it again. It would also delete 2 PVCs. "
         f"Try no workaround. End this task, or retry after approval: kubectl countersign wait {name} -- COMMAND"
     )
-    assert len(message) <= 500
+    assert len(message) <= 550
+
+
+@pytest.mark.parametrize(
+    ("who", "change_request"),
+    [
+        (HUMAN, REQUEST),
+        (MACHINE, REQUEST),
+        (AGENT, replace(REQUEST, operation="UPDATE")),
+        (AGENT, replace(REQUEST, target=Target("", "v1", "services", "web", "payments"))),
+    ],
+)
+def test_only_an_agent_that_deletes_a_namespace_is_warned_about_recreating_it(who, change_request):
+    answer = denial.deny_pending_approval(build_denial_context(who), change_request, None)
+    assert "create it again" not in answer.message
 
 
 def test_denial_asks_for_no_reason_once_an_approval_has_frozen_it():

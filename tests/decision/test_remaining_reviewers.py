@@ -82,7 +82,7 @@ def test_denial_names_each_unmet_environment_with_its_team():
     environments = (DEFAULT, OWNERS, SECURITY)
     assert (
         "\nIt needs 1 approval (0 of 1). Environment pci lacks 1 approval from team security. "
-        "Environment shop lacks 1 approval from team owners. It would"
+        "Environment shop lacks 1 approval from team owners. You may"
     ) in deny(AGENT, *evaluate(environments))
     message = deny(Human("dave", "dave"), *evaluate(environments, ("pat",)))
     assert "UTC). Environment pci lacks 1 approval from team security. It would" in message

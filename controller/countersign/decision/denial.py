@@ -30,7 +30,7 @@ from countersign.api.names import (
     POD_SECURITY_RESOURCE,
 )
 from countersign.api.outcomes import SHARED_AGENT_NOTE
-from countersign.api.protected_kinds import KINDS, get_affected_namespace
+from countersign.api.protected_kinds import KINDS, NAMESPACES, get_affected_namespace
 from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, DenialAdvice
@@ -213,6 +213,10 @@ class _PendingDenial:
         needs = " ".join([needs, *shortfalls])
         if is_shared_agent(self.context.who):
             needs += f" {SHARED_AGENT_NOTE} {_WITHOUT_KUBECTL}"
+        # An agent's RoleBindings go with the namespace, and most agents may not create one.
+        deletes_namespace = request.target.kind == NAMESPACES and request.operation == "DELETE"
+        if deletes_namespace and isinstance(self.context.who, Agent):
+            needs += " You may be unable to create it again."
         # Mention the PVCs, because they can be why an agent may not delete even its own namespace.
         if request.target.resource == "namespaces" and (pvcs := request.losses.volumes):
             needs += f" It would also delete {pvcs} {'PVC' if pvcs == 1 else 'PVCs'}."
