@@ -147,14 +147,16 @@ def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
 
 
 @pytest.mark.parametrize("policy", ["Ignore", "Fail"])
-def test_agents_deletion_outwaits_a_stall_that_is_too_short_for_a_gap(policy):
+def test_agents_change_outwaits_a_stall_that_is_too_short_for_a_gap(policy):
     shards = split_identities_into_cel_shards(IDENTITIES).shards
     arguments = (SITE, [*shards, *shards], ["apps"], ApprovedDeletionTargets())
     entries = build_history_webhooks(
-        *arguments, path="/", protects_from_people=False, agents_failure_policy=policy
+        *arguments, path="/", protects_from_people=True, agents_failure_policy=policy
     )
-    timeouts = [entry["timeoutSeconds"] for entry in entries if entry["name"].startswith("agents-")]
-    assert timeouts == [10, 10]
+    timeouts = {entry["name"].partition(".")[0]: entry["timeoutSeconds"] for entry in entries}
+    for name in ("agents", "writes", "labelled"):
+        assert timeouts[f"{name}-0"] == timeouts[f"{name}-1"] == 10
+    assert timeouts["people"] == 2
 
 
 def test_failure_policy_changes_only_the_entries_of_agents():

@@ -214,7 +214,6 @@ def build_history_webhooks(
                 f"agents-{index}",
                 deleted,
                 shard.match_except_controllers_cel,
-                timeoutSeconds=BURST_TIMEOUT,  # It must outlast any stall that leaves no gap.
             )
         )
         entries.append(
@@ -234,7 +233,9 @@ def build_history_webhooks(
                 objectSelector=build_label_object_selector(cluster_config),
             )
         )
-    entries = [entry | {"failurePolicy": agents_failure_policy} for entry in entries]
+    # The timeout must outlast any stall that leaves no gap, or a change would be lost unnoticed.
+    terms = {"failurePolicy": agents_failure_policy, "timeoutSeconds": BURST_TIMEOUT}
+    entries = [entry | terms for entry in entries]
     no_agent = [negate(agent_shards[0].match_cel)] if len(agent_shards) == 1 else []
     if protects_from_people:
         protected_selector = _build_label_selector(
