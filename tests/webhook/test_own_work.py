@@ -335,7 +335,9 @@ def test_deletion_requires_approval_if_the_webhook_may_not_read_the_creators(sto
 )
 def test_deletion_can_be_approved_if_a_third_party_kind_cannot_be_listed(story, path, status):
     story.main.api.failing["GET", f"/apis/rabbitmq.com/v1beta1{path}"] = ApiError(status, "down")
-    assert story.delete("preview").reason is Reason.PENDING
+    denial = story.delete("preview")
+    assert denial.reason is Reason.PENDING
+    assert ".rabbitmq.com, which Countersign could not list." in denial.message
 
 
 def test_namespace_with_a_thousand_owners_requires_approval_without_reading_them_all(story):

@@ -28,3 +28,11 @@ BUILT_IN_GROUPS: Final = (
 
 The suffix `.k8s.io` does not tell: Gateways and VolumeSnapshots are custom resources.
 """
+
+
+def is_metrics_group(group: str) -> bool:
+    """Whether this is `metrics.k8s.io`, or a group below it such as `custom.metrics.k8s.io`.
+
+    These APIs are often down, and store no objects. So a search for objects leaves them out.
+    """
+    return f".{group}".endswith(".metrics.k8s.io")

@@ -425,6 +425,8 @@ class Losses:
     """
     examples: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     """Each creator, with the name of one object that they created."""
+    unlistable_kinds: tuple[str, ...] = field(default=(), compare=False)
+    """The kinds that could not be listed, if that is why the creators are unknown."""
     workloads: tuple[OwnedWorkload, ...] = field(default=(), compare=False)
     """The `dependents` besides PVCs, with what decides whether they are own work."""
     dependents: Dependents | None = None

@@ -5,11 +5,13 @@ look. The chart's own rules name only kinds that we know, and cause no list here
 """
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import AsyncIterator, Collection
+from contextlib import asynccontextmanager
 from itertools import product
 from typing import Final
 from urllib.parse import quote
 
+from countersign.api.built_in_groups import is_metrics_group
 from countersign.api.finalizers import (
     ALL_FINALIZERS,
     is_unknown_custom_kind,
@@ -18,13 +20,21 @@ from countersign.api.finalizers import (
 from countersign.api.types import GroupResource
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, parse_complete_list
 from countersign.kube.document import JsonObject, get_alteration, get_list, get_name, get_string
-from countersign.kube.errors import MalformedObjectError
+from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 _ROLES: Final = "/apis/rbac.authorization.k8s.io/v1/clusterroles"
 _ANY: Final = "*"
 # Each list may wait 100 ms for the API server's cache. Other decisions need connections too.
-MAX_PARALLEL_LISTS: Final = 32
+_MAX_PARALLEL_LISTS: Final = 32
 _READ_ERRORS: Final = (ApiError, MalformedObjectError, TimeoutError)
+
+
+class ListSlots:
+    """The limit on parallel lists that several searches share."""
+
+    def __init__(self) -> None:
+        self.free = asyncio.Semaphore(_MAX_PARALLEL_LISTS)
+        self.running_searches = 0
 
 
 class CustomContents:
@@ -36,7 +46,7 @@ class CustomContents:
         namespace: str,
         exempt: Collection[str],
         extra_kinds: Collection[GroupResource] = (),
-        slots: asyncio.Semaphore | None = None,
+        slots: ListSlots | None = None,
     ) -> None:
         """Searches that may run at the same time share their `slots`."""
         self.names: dict[GroupResource, list[str]] = {}
@@ -46,23 +56,50 @@ class CustomContents:
         self._within = f"namespaces/{quote(namespace, safe='')}"
         self._exempt = exempt
         self._extra_kinds = extra_kinds
-        self._slots = slots or asyncio.Semaphore(MAX_PARALLEL_LISTS)
+        self._slots = slots or ListSlots()
+        self._has_waited_for_others = False
+        self._has_timed_out = False
 
     async def search(self, timeout: float) -> None:
-        """Raises ApiError or MalformedObjectError if the role or the groups cannot be read."""
+        """Fills `names` and `unread`.
+
+        Raises ApiError or MalformedObjectError if the role or the groups cannot be read. Raises
+        CannotDecideError if it has found nothing in the time that other searches have left it.
+        """
         deadline = asyncio.get_running_loop().time() + timeout
         patterns = set(self._extra_kinds)
         if ALL_FINALIZERS not in self._exempt:
             patterns |= await _read_listable_kinds(self._api, timeout)
         patterns = set(filter(is_unknown_custom_kind, patterns))
-        if patterns:
-            groups = get_list(await self._api.get("/apis", timeout=timeout), "groups")
+        if not patterns:
+            return
+        groups = get_list(await self._api.get("/apis", timeout=timeout), "groups")
+        self._slots.running_searches += 1
+        try:
             await asyncio.gather(*(self._search_group(each, patterns, deadline) for each in groups))
+        finally:
+            self._slots.running_searches -= 1
+        if self._has_timed_out and self._has_waited_for_others and not self.names:
+            raise CannotDecideError("too many namespaces are being checked at once.")
+
+    @asynccontextmanager
+    async def _take_slot(self, deadline: float) -> AsyncIterator[None]:
+        """Holds a slot for one read. Raises TimeoutError at the deadline."""
+        if self._slots.free.locked() and self._slots.running_searches > 1:
+            self._has_waited_for_others = True
+        try:
+            async with asyncio.timeout_at(deadline), self._slots.free:
+                yield
+        except TimeoutError:
+            self._has_timed_out = True
+            raise
 
     async def _search_group(
         self, group: JsonObject, patterns: Collection[GroupResource], deadline: float
     ) -> None:
         name = get_string(group, "name")
+        if is_metrics_group(name):
+            return
         kinds = {
             GroupResource(name, each.resource) for each in patterns if each.group in (name, _ANY)
         }
@@ -73,7 +110,7 @@ class CustomContents:
                 break
             root = f"/apis/{get_string(version, 'groupVersion')}"
             try:
-                async with asyncio.timeout_at(deadline), self._slots:
+                async with self._take_slot(deadline):
                     resources = get_list(await self._api.get(root), "resources")
             except _READ_ERRORS:
                 self.unread |= missing
@@ -88,7 +125,7 @@ class CustomContents:
     async def _search_kind(self, kind: GroupResource, root: str, deadline: float) -> None:
         path = f"{root}/{self._within}/{kind.resource}"
         try:
-            async with asyncio.timeout_at(deadline), self._slots:
+            async with self._take_slot(deadline):
                 async for page in self._api.list_pages(path, accept=METADATA_ONLY):
                     for document in page.objects:
                         finalizers = list_protecting_finalizers(kind, document, self._exempt)

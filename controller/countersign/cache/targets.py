@@ -44,7 +44,7 @@ from countersign.api.protected_kinds import (
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import GroupResource, Losses, Mode, OwnedWorkload, Target
 from countersign.cache.creators import CreatorFinder, trim_stateful_set
-from countersign.cache.custom_contents import MAX_PARALLEL_LISTS, CustomContents
+from countersign.cache.custom_contents import CustomContents, ListSlots
 from countersign.cache.discovery import (
     BUILT_IN_API_PATHS,
     discover_api_paths,
@@ -91,11 +91,15 @@ T = TypeVar("T")
 _ObjectsByKind: TypeAlias = Mapping[GroupResource, Sequence[JsonObject]]
 
 
-class _UnlistableKindError(ApiError):
-    """A third-party kind cannot be listed.
+class _UnlistableKindError(Exception):
+    """Some third-party kinds cannot be listed.
 
-    Its aggregated API server or its conversion webhook may be down for days.
+    Their aggregated API server or their conversion webhook may be down for days.
     """
+
+    def __init__(self, kinds: Collection[GroupResource]) -> None:
+        self.kinds = tuple(sorted(map(str, kinds)))
+        super().__init__(self.kinds)
 
 
 def _says_nothing_about_kind(error: ApiError) -> bool:
@@ -103,11 +107,11 @@ def _says_nothing_about_kind(error: ApiError) -> bool:
     return error.status in (0, _TOO_MANY_REQUESTS)
 
 
-def _raise_for_third_party_kind(error: ApiError) -> NoReturn:
+def _raise_for_third_party_kind(kind: GroupResource, error: ApiError) -> NoReturn:
     """Raise _UnlistableKindError, or the error itself if it says nothing about the kind."""
     if _says_nothing_about_kind(error):
         raise error
-    raise _UnlistableKindError(error.status, str(error)) from error
+    raise _UnlistableKindError([kind]) from error
 
 
 class ApiTargetReader:
@@ -117,7 +121,7 @@ class ApiTargetReader:
         """Without `with_dependents`, step 2 is left out. Only decisions need it."""
         self._api = api
         self._with_dependents = with_dependents
-        self._list_slots = asyncio.Semaphore(MAX_PARALLEL_LISTS)
+        self._list_slots = ListSlots()
 
     async def read_target(self, target: Target, *, timeout: float) -> JsonObject | None:
         """Like `read_partial`, but raises UnreadableObjectError if that has only the metadata."""
@@ -351,12 +355,15 @@ class ApiTargetReader:
 
         Raises the other errors of `_add_creators`.
         """
+        unknown = replace(losses, creators=_UNKNOWN_CREATOR, data_creators=_UNKNOWN_CREATOR)
         try:
             return await self._add_creators(target, losses, owned, timeout, extra_kinds, exempt)
+        except _UnlistableKindError as error:
+            return replace(unknown, unlistable_kinds=error.kinds)
         except ApiError as error:
-            if error.status != _FORBIDDEN and not isinstance(error, _UnlistableKindError):
+            if error.status != _FORBIDDEN:
                 raise
-            return replace(losses, creators=_UNKNOWN_CREATOR, data_creators=_UNKNOWN_CREATOR)
+            return unknown
 
     async def _add_creators(
         self,
@@ -372,7 +379,7 @@ class ApiTargetReader:
         Those are the lost PVCs and the `owned` objects, or the contents of a namespace. If one of
         the objects can never be own work, all creators count as unknown.
 
-        Raises ApiError, MalformedObjectError, CannotDecideError.
+        Raises ApiError, MalformedObjectError, CannotDecideError, _UnlistableKindError.
         """
         namespace = get_affected_namespace(target)
         if not namespace:
@@ -433,7 +440,7 @@ class ApiTargetReader:
     ) -> _ObjectsByKind:
         """The objects of these kinds `within` a namespace, which is given as `/namespaces/NAME`.
 
-        Raises ApiError, MalformedObjectError.
+        Raises ApiError, MalformedObjectError, _UnlistableKindError.
         """
 
         async def list_objects_of_kind(kind: GroupResource, api_root: str) -> list[JsonObject]:
@@ -446,15 +453,15 @@ class ApiTargetReader:
                 )
             except ApiError as error:
                 if kind.group not in BUILT_IN_API_PATHS:
-                    _raise_for_third_party_kind(error)
+                    _raise_for_third_party_kind(kind, error)
                 # An environment may list cluster-scoped kinds, which no namespace contains.
                 if isinstance(error, NotFoundError) and kind not in CREATOR_TRACKED_KINDS:
                     return []
                 raise
 
         served = await discover_namespaced_kinds(self._api, kinds, timeout=timeout)
-        for failure in served.errors.values():
-            _raise_for_third_party_kind(failure)
+        for failed_kind, failure in served.errors.items():
+            _raise_for_third_party_kind(failed_kind, failure)
         found = await asyncio.gather(
             *(list_objects_of_kind(kind, root) for kind, root in served.paths.items())
         )
@@ -472,7 +479,7 @@ class ApiTargetReader:
         """The name of an object that can never be own work (decision/own_work.py), or "".
 
         Such an object keeps its namespace and owners from being own work. Raises ApiError,
-        MalformedObjectError, CannotDecideError.
+        MalformedObjectError, CannotDecideError, _UnlistableKindError.
         """
         resolver = self._create_owner_resolver(timeout)
         for kind, objects in contents.items():
@@ -497,7 +504,7 @@ class ApiTargetReader:
         custom = CustomContents(self._api, target.name, exempt, slots=self._list_slots)
         await custom.search(timeout / 2)
         if custom.unread and not custom.names:
-            raise _UnlistableKindError(0, "some custom resources could not be listed")
+            raise _UnlistableKindError(custom.unread)
         return min(map(min, custom.names.values()), default="")
 
     def _create_owner_resolver(self, timeout: float) -> OwnerResolver:

@@ -19,7 +19,9 @@ from countersign.decision.identify import is_shared_agent
 from countersign.decision.own_work import NEVER_OWN, get_creator_of_target, list_creator_names
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
+from countersign.kube.words import format_truncated_list
 
+_MAX_KINDS_LISTED: Final = 3
 _SAME_COMMAND_WINDOW: Final = timedelta(seconds=10)
 _HELM_RELEASE_ANNOTATION: Final = "meta.helm.sh/release-name"
 _LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -104,6 +106,8 @@ def _explain_why_not_own_work(deletion: Deletion, facts: DecisionFacts) -> str:
     losses = facts.losses.get(deletion.target)
     if losses is None or deletion.kind == PVCS:
         return ""
+    if kinds := format_truncated_list(losses.unlistable_kinds, _MAX_KINDS_LISTED):
+        return f"It may contain {kinds}, which Countersign could not list."
     for creator, name in losses.examples:
         if creator == NEVER_OWN:
             return f'"{name}" is deleted with it, and that always requires approval.'

@@ -194,6 +194,20 @@ def test_owner_that_gains_a_database_during_the_undo_stays(shop):
     assert (shop.undo(created=True), shop.calls) == (1, [])
 
 
+@pytest.mark.parametrize(
+    ("group", "status"),
+    [("metrics.k8s.io", 0), ("custom.metrics.k8s.io", 0), ("biometrics.k8s.io", 1)],
+)
+def test_search_for_dependents_needs_every_api_but_those_for_metrics(shop, group, status):
+    shop.create(build("Ledger", "stack"), KIRO)
+    versions = {"versions": [{"version": "v1"}], "preferredVersion": {"version": "v1"}}
+    served = shop.send_raw_request("get", "/apis")["groups"]
+    shop.discovery["/apis"] = {"groups": [*served, {"name": group, **versions}]}
+    shop.errors["get", f"/apis/{group}/"] = TIMEOUT
+    assert shop.undo(created=True) == status
+    assert (("delete", "stack") in shop.calls) is (status == 0)
+
+
 def test_failed_search_for_dependents_spares_only_custom_resources(shop):
     shop.create(build("Ledger", "stack"), KIRO)
     shop.create(build("ConfigMap", "settings"), KIRO)

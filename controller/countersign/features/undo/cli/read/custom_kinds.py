@@ -3,7 +3,7 @@
 from functools import partial
 from typing import NamedTuple
 
-from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.built_in_groups import BUILT_IN_GROUPS, is_metrics_group
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.features.undo.cli.read.presence import Unreadable
@@ -29,8 +29,7 @@ def list_custom_kinds(cluster: KubectlClient) -> list[CustomKind]:
     calls = []
     for group in groups:
         name = get_string(group, "name")
-        # The metrics APIs are often down, and store no objects that could have finalizers.
-        if name not in BUILT_IN_GROUPS and not f".{name}".endswith(".metrics.k8s.io"):
+        if name not in BUILT_IN_GROUPS and not is_metrics_group(name):
             versions = get_list(group, "versions")  # The preferred one is the first.
             calls += [partial(_list_version, cluster, name, found["version"]) for found in versions]
     kinds: dict[str, CustomKind] = {}

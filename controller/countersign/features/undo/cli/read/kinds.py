@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import Final
 
+from countersign.api.built_in_groups import is_metrics_group
 from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kind_names import BUILT_IN_KINDS, guess_resource
@@ -78,6 +79,8 @@ class ServedKinds:
         kinds: dict[str, ObjectLocation] = {}
 
         def add(group: str, version: str) -> None:
+            if is_metrics_group(group):
+                return
             try:
                 resources = list(self._list_resources(group, version))
             except KubectlError as error:
