@@ -69,6 +69,9 @@ _APIS = {
     "SealedSecret": "bitnami.com/v1alpha1",
     "HelmChart": "source.toolkit.fluxcd.io/v1",
     "Kafka": "kafka.strimzi.io/v1",
+    "KafkaUser": "kafka.strimzi.io/v1",
+    "PushSecret": "external-secrets.io/v1alpha1",
+    "Certificate": "cert-manager.io/v1",
 }
 
 

@@ -14,6 +14,7 @@ from tests.features.undo.cli._retained import _SERVED
 
 GENERATOR = {"dataFrom": [{"sourceRef": {"generatorRef": {"kind": "Password", "name": "db"}}}]}
 ONCE = GENERATOR | {"refreshPolicy": "CreatedOnce"}
+PUSHED = {"selector": {"generatorRef": {"kind": "Password", "name": "db"}}}
 IMMUTABLE = {"target": {"immutable": True}}
 UNFINISHED = {"stableRS": "good", "currentPodHash": "bad"}
 
@@ -24,6 +25,8 @@ def _serve_kinds(monkeypatch):
     monkeypatch.setitem(_SERVED, "/apis/bitnami.com/v1alpha1", "SealedSecret")
     monkeypatch.setitem(_SERVED, "/apis/example.com/v1", "Backup Bucket Ledger Role")
     monkeypatch.setitem(_SERVED, "/apis/external-secrets.io/v1", "ExternalSecret")
+    monkeypatch.setitem(_SERVED, "/apis/external-secrets.io/v1alpha1", "PushSecret")
+    monkeypatch.setitem(_SERVED, "/apis/kafka.strimzi.io/v1", "Kafka KafkaUser")
 
 
 def create_part(shop, name, owner, kind="Ledger", finalizer="example.com/managed"):
@@ -56,6 +59,42 @@ def test_secrets_return_first_and_parts_before_their_owners(shop, batches):
     shop.undo("shop", privileged=True)
     first = ["shop", "key", "default", "token", "database", "nested"]
     assert batches == [*({name} for name in first), {"composite", "route"}]
+
+
+def test_kafka_user_returns_before_its_secret_and_is_paused_until_then(shop, batches):
+    user = create(shop, "user", "KafkaUser")
+    create(shop, "password", owner=user)
+    delete_namespace(shop)
+    annotations_of_user = []
+
+    def admit(verb, written):
+        if verb == "create" and get_name(written) == "password":
+            annotations_of_user.append(get_mapping(shop.read(user), "metadata", "annotations"))
+
+    shop.admit = admit
+    assert shop.undo("shop") == 0
+    assert batches[:3] == [{"shop"}, {"user"}, {"password"}]
+    assert annotations_of_user == [{"strimzi.io/pause-reconciliation": "true"}]
+    assert not get_mapping(shop.read(user), "metadata", "annotations")
+
+
+def test_kafka_user_is_reverted_after_the_secrets_because_it_is_not_paused(shop, batches):
+    shop.update(shop.create(build("KafkaUser", "user", spec={"type": "scram"})), spec={})
+    shop.delete(create(shop, "password"))
+    assert shop.undo() == 0
+    assert batches == [{"password"}, {"user"}]
+
+
+def test_terminating_part_holds_back_its_owner(shop):
+    composite = create(shop, "composite", "Ledger")
+    part = create_part(shop, "part", composite, "Bucket")
+    for document in (composite, part):
+        delete(shop, document)
+    ending = {"deletionTimestamp": "2026-11-22T12:00:00Z", "finalizers": ["example.com/managed"]}
+    shop.create(part | {"metadata": part["metadata"] | ending})
+    assert shop.undo(**PRUNE, finish_deletions=True) == 1
+    assert "would replace a missing part with a new, empty one: Bucket shop/part" in shop.shown
+    assert not shop.read(composite)
 
 
 def test_parts_that_own_each_other_return(shop):
@@ -131,6 +170,13 @@ def test_advice_says_that_a_controllers_newer_password_may_work(shop, is_control
         (GENERATOR | {"refreshInterval": "0"}, {}, True),
         (GENERATOR | {"refreshInterval": "0h0m0s", "refreshPolicy": "Periodic"}, {}, True),
         (GENERATOR | {"refreshInterval": "87600h"}, {}, True),
+        (GENERATOR | {"refreshInterval": "8760h0m0s"}, {}, True),
+        (GENERATOR | {"refreshInterval": "1000h"}, {}, True),
+        (GENERATOR | {"refreshInterval": "60000m"}, {}, True),
+        (GENERATOR | {"refreshInterval": "999.5h30m"}, {}, True),
+        (GENERATOR | {"refreshInterval": "yearly"}, {}, True),
+        (GENERATOR | {"refreshInterval": "999h59m"}, {}, False),
+        (GENERATOR | {"refreshInterval": "604800s"}, {}, False),
         (GENERATOR | {"refreshInterval": "0h30m"}, {}, False),
         (GENERATOR, {}, False),
         (ONCE | IMMUTABLE, {}, False),
@@ -145,6 +191,72 @@ def test_external_secret_asks_only_if_a_lasting_password_is_at_stake(shop, spec,
     delete(shop, external)
     assert (shop.undo(**PRUNE), not shop.read(external)) == (int(asks), asks)
     assert (shop.undo(**PRUNE, allow=["externalsecret/db"]), bool(shop.read(external))) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("spec", "warns"),
+    [
+        (GENERATOR, True),
+        (GENERATOR | {"refreshInterval": "720h"}, True),
+        (GENERATOR | IMMUTABLE, False),
+        ({"dataFrom": [{"extract": {"key": "db"}}]}, False),
+    ],
+)
+@pytest.mark.parametrize("dry_run", [True, False])
+def test_password_that_rotates_anyway_gets_a_warning(shop, spec, warns, dry_run):
+    create(shop, "db")
+    delete(shop, shop.create(build("ExternalSecret", "db", spec=spec)))
+    assert shop.undo(**PRUNE, dry_run=dry_run) == 0
+    assert ("will rotate the generated password in Secret shop/db" in shop.shown) == warns
+
+
+@pytest.mark.parametrize(
+    ("spec", "asks"),
+    [
+        (PUSHED, True),
+        (PUSHED | {"updatePolicy": "Replace"}, True),
+        (PUSHED | {"updatePolicy": "IfNotExists"}, False),
+        ({"selector": {"secret": {"name": "db"}}}, False),
+    ],
+)
+def test_push_secret_asks_only_if_it_would_overwrite_a_generated_password(shop, spec, asks):
+    push = shop.create(build("PushSecret", "db", spec=spec))
+    delete(shop, push)
+    assert shop.undo(**PRUNE) == int(asks)
+    assert bool(shop.read(push)) != asks
+    assert shop.undo(**PRUNE, allow=["PushSecret shop/db"]) == 0
+    assert shop.read(push)
+
+
+def test_advice_for_a_push_secret_ends_well(shop):
+    delete(shop, shop.create(build("PushSecret", "db", spec=PUSHED)))
+    assert shop.undo(**PRUNE) == 1
+    assert "spec.updatePolicy: IfNotExists" in shop.shown
+    *_, flag, name = shlex.split(shop.shown.splitlines()[-1])
+    assert flag == "--except"
+    shop.create(build("PushSecret", "db", spec=PUSHED | {"updatePolicy": "IfNotExists"}))
+    assert shop.undo(**PRUNE, without=[name]) == 0
+
+
+@pytest.mark.parametrize(
+    ("api", "kind", "asks"),
+    [
+        ("apiextensions.crossplane.io/v1", "Composition", True),
+        ("apiextensions.crossplane.io/v2", "CompositeResourceDefinition", True),
+        ("kro.run/v1alpha1", "ResourceGraphDefinition", True),
+        ("apiextensions.crossplane.io/v1beta1", "EnvironmentConfig", False),
+        ("example.com/v1", "Composition", False),
+    ],
+)
+def test_revert_of_a_template_for_databases_needs_consent(shop, api, kind, asks):
+    old = {"databases": ["main"]}
+    new = {"databases": ["main", "audit"]}
+    template = shop.create(build(kind, "store", "", spec=old) | {"apiVersion": api})
+    shop.update(template, spec=new)
+    assert shop.undo(privileged=True) == int(asks)
+    assert shop.read(template)["spec"] == (new if asks else old)
+    assert shop.undo(privileged=True, allow=[f"{kind} store"]) == 0
+    assert shop.read(template)["spec"] == old
 
 
 def test_lost_password_is_a_warning_but_an_unreadable_one_a_question(shop):
@@ -195,6 +307,13 @@ def test_rollout_with_an_unfinished_update_names_its_image(shop, status, exit_st
     assert shop.undo(**PRUNE, privileged=True) == exit_status
     assert ("web:2" in shop.shown, not shop.read(rollout)) == (names_image, bool(exit_status))
     assert shop.undo(**PRUNE, privileged=True, allow=["rollout/web"]) == 0
+
+
+def test_rollout_may_count_its_workloads_generation_from_one_again(shop):
+    key = "rollout.argoproj.io/workload-generation"
+    delete(shop, shop.create(build("Rollout", "web", metadata={"annotations": {key: "4"}})))
+    shop.mutate = lambda written: written["metadata"].update(annotations={key: "1"})
+    assert shop.undo(**PRUNE, privileged=True) == 0
 
 
 def test_advice_for_an_aborted_rollout_ends_well_and_replacing_asks_again(shop):

@@ -5,6 +5,7 @@ To support another add-on, add a row to `_ADD_ONS`, and a section to docs/refere
 
 import re
 from collections.abc import Callable
+from datetime import timedelta
 from typing import Final, NamedTuple
 
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
@@ -15,8 +16,11 @@ from countersign.kube.document import JsonObject, get_list, get_mapping, get_str
 FindObject = Callable[[ObjectLocation], JsonObject | None]
 """Returns the object that exists or returns: None if there is none, and {} if it is unreadable."""
 
-# People write "never" as zero, or as years, such as 87600h.
-_NEVER: Final = re.compile(r"[0.a-z]+|[0-9]{5,}h.*")
+# People write "never" as zero, or as a long time, such as 8760h.
+_NEVER: Final = timedelta(hours=1000)
+# Go's durations, unlike ours, may have fractions. Their units below a second do not matter here.
+_GO_DURATION_PART: Final = re.compile(r"([0-9]{1,10}(?:\.[0-9]{1,10})?)(h|m(?!s)|s)")
+_SECONDS_BY_UNIT: Final = {"h": 3600, "m": 60, "s": 1}
 
 
 class AddOn(NamedTuple):
@@ -30,6 +34,10 @@ class AddOn(NamedTuple):
     """It is "true" from the object's creation until its status and its owners are restored."""
     waits_for_status: bool = False
     """Whether that annotation pauses a controller that needs the old status."""
+    precedes_secrets: bool = False
+    """Whether it is restored before the Secrets. Its `annotation` must then pause its controller."""
+    defines_data: bool = False
+    """Whether older contents can delete other objects' data, and so need the question about data."""
     omits_status: bool = False
     """Whether the old status is not restored."""
     tolerated: tuple[str, ...] = ()
@@ -41,23 +49,44 @@ class AddOn(NamedTuple):
 
 
 def _check_external_secret(step: UndoStep, find: FindObject) -> StepNote | None:
-    spec = get_mapping(step.wanted, "spec")
-    target = get_mapping(spec, "target")
-    sources = get_list(spec, "dataFrom")
-    generates = any(get_mapping(source, "sourceRef", "generatorRef") for source in sources)
-    is_periodic = get_string(spec, "refreshPolicy") in ("", "Periodic")
-    rotates = is_periodic and not _NEVER.fullmatch(get_string(spec, "refreshInterval"))
-    is_immutable = target.get("immutable")
-    if not generates or (rotates and not is_immutable) or target.get("creationPolicy") == "None":
+    target = get_mapping(step.wanted, "spec", "target")
+    if not _has_generator(step.wanted) or target.get("creationPolicy") == "None":
         return None
     name = get_string(target, "name") or step.place.name
     place = ObjectLocation("", "v1", "secrets", step.place.namespace, name)
+    if _rotates(step.wanted):
+        return StepCause.ROTATES_PASSWORD.of(place)
     secret = find(place)
     if secret is None:
         return StepCause.PASSWORD_LOST.of(place)
-    if is_immutable or secret.get("immutable"):
+    if target.get("immutable") or secret.get("immutable"):
         return None
     return StepCause.GENERATES_PASSWORD.of(place)
+
+
+def _has_generator(external_secret: JsonObject) -> bool:
+    sources = get_list(external_secret, "spec", "dataFrom")
+    return any(get_mapping(source, "sourceRef", "generatorRef") for source in sources)
+
+
+def _rotates(external_secret: JsonObject) -> bool:
+    """Whether it rewrites its Secret so often that the application must expect new values."""
+    spec = get_mapping(external_secret, "spec")
+    is_periodic = get_string(spec, "refreshPolicy") in ("", "Periodic")
+    if not is_periodic or get_mapping(spec, "target").get("immutable"):
+        return False
+    interval = get_string(spec, "refreshInterval") or "1h"
+    seconds = 0.0
+    for number, unit in _GO_DURATION_PART.findall(interval):
+        seconds += float(number) * _SECONDS_BY_UNIT[unit]
+    return 0 < seconds < _NEVER.total_seconds()
+
+
+def _check_push_secret(step: UndoStep, _: FindObject) -> StepNote | None:
+    generator = get_mapping(step.wanted, "spec", "selector", "generatorRef")
+    if not generator or get_string(step.wanted, "spec", "updatePolicy") == "IfNotExists":
+        return None
+    return StepCause.PUSHES_PASSWORD.of([step.place.display_name])
 
 
 def _check_rollout(step: UndoStep, _: FindObject) -> StepNote | None:
@@ -85,6 +114,12 @@ _ADD_ONS: Final = (
         tolerated=("metadata", "annotations", "rollout.argoproj.io/revision"),
     ),
     AddOn(
+        kind="rollouts.argoproj.io",
+        reason="A Rollout notes the generation of its workloadRef, which counts from 1 again.",
+        source="https://github.com/argoproj/argo-rollouts: utils/annotations",
+        tolerated=("metadata", "annotations", "rollout.argoproj.io/workload-generation"),
+    ),
+    AddOn(
         "secrets",
         "cert-manager keeps the next key in a Secret of its own, until the certificate is issued.",
         "https://github.com/cert-manager/cert-manager: pkg/controller/certificates/keymanager",
@@ -105,6 +140,12 @@ _ADD_ONS: Final = (
         tolerated=("immutable",),
     ),
     AddOn(
+        kind="pushsecrets.external-secrets.io",
+        reason="A new PushSecret runs its generator, and by default overwrites the provider's value.",
+        source="https://github.com/external-secrets/external-secrets: pkg/controllers/pushsecret",
+        check=_check_push_secret,
+    ),
+    AddOn(
         "secrets",
         "Sealed Secrets gives up on a Secret that has neither its owner nor this annotation.",
         "https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
@@ -123,6 +164,36 @@ _ADD_ONS: Final = (
         "https://strimzi.io/documentation/: Recovering a deleted cluster from persistent volumes",
         annotation="strimzi.io/pause-reconciliation",
         waits_for_status=True,
+    ),
+    AddOn(
+        kind="kafkausers.kafka.strimzi.io",
+        reason="Strimzi deletes a Secret whose KafkaUser is absent, and later generates another.",
+        source="https://github.com/strimzi/strimzi-kafka-operator: user-operator",
+        precedes_secrets=True,
+    ),
+    AddOn(
+        kind="source.toolkit.fluxcd.io",
+        reason="Deleting a Flux source prunes nothing, but giving it an older revision does.",
+        source="https://github.com/fluxcd/kustomize-controller: docs/spec, Prune",
+        defines_data=True,
+    ),
+    AddOn(
+        kind="compositions.apiextensions.crossplane.io",
+        reason="Every composite deletes the resources that its Composition no longer has.",
+        source="https://github.com/crossplane/crossplane: the composite reconciler",
+        defines_data=True,
+    ),
+    AddOn(
+        kind="compositeresourcedefinitions.apiextensions.crossplane.io",
+        reason="It holds the schema and the defaults of its composites, and can enforce a Composition.",
+        source="https://github.com/crossplane/crossplane: apis/apiextensions",
+        defines_data=True,
+    ),
+    AddOn(
+        kind="resourcegraphdefinitions.kro.run",
+        reason="Every instance deletes the resources that its graph no longer has.",
+        source="https://github.com/kubernetes-sigs/kro: the instance controller",
+        defines_data=True,
     ),
 )
 

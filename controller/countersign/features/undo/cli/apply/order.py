@@ -8,6 +8,7 @@ from enum import Enum, auto
 from itertools import groupby
 from typing import Final
 
+from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.plan.callbacks import ADMISSION_GROUP, API_SERVICES
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -29,6 +30,8 @@ class Stage(Enum):
     CLAIMS = auto()
     """PVCs come before the workloads and operators that would create them empty."""
     DELETIONS_AND_DEFINITIONS = auto()
+    PAUSED_OWNERS_OF_SECRETS = auto()
+    """Their controllers would delete a Secret whose owner is absent (add_ons.py)."""
     SECRETS = auto()
     """Their owners would otherwise generate new passwords, and Ingresses would get new keys."""
     CONFIGURATION = auto()
@@ -48,11 +51,13 @@ def find_stage(step: UndoStep) -> Stage:
     kind = place.qualified_resource
     is_deletion = step.action is UndoAction.DELETE
     is_token = get_string(step.wanted, "type").endswith("-token")
+    precedes_secrets = any(row.precedes_secrets for row in find_add_ons(place, step.wanted))
     rules = [
         (Stage.HELM_REVISIONS, is_deletion and step.revision),
         (Stage.DELETIONS_AND_DEFINITIONS, is_deletion or kind == DEFINITIONS),
         (Stage.NAMESPACES, kind == "namespaces" and step.action is UndoAction.RESTORE),
         (Stage.CLAIMS, step.is_claim),
+        (Stage.PAUSED_OWNERS_OF_SECRETS, precedes_secrets and step.action is UndoAction.RESTORE),
         (Stage.WEBHOOKS, place.group == ADMISSION_GROUP or kind == API_SERVICES),
         (Stage.POD_RESTRICTIONS, kind in _RESTRICTING_KINDS),
         (Stage.POD_RESTRICTIONS, place.resource.endswith("networkpolicies")),

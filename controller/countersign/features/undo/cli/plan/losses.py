@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from countersign.api.deletion_triggers import DELETION_TRIGGERS
+from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.plan.compare import RESTARTED_AT, name_fields
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.rewind import is_bookkeeping
@@ -35,8 +36,6 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 
-# Deleting a source prunes nothing, but giving it an older revision does.
-_FLUX_SOURCES: Final = "source.toolkit.fluxcd.io"
 # No controller derives their data from their manifests, so only their deletion loses any.
 _PASSIVE_KINDS: Final = ("namespaces", CLAIMS)
 _RECONCILE_REQUESTS: Final = (RESTARTED_AT, "argocd.argoproj.io/refresh", "reconcile.fluxcd.io/")
@@ -129,7 +128,8 @@ def add_questions(
             return True
         if not is_custom_resource_group(step.place.group):
             return False
-        if step.place.group == _FLUX_SOURCES or step.old_uids & former_owners:
+        defines_data = any(row.defines_data for row in find_add_ons(step.place, step.wanted))
+        if defines_data or step.old_uids & former_owners:
             return True
         return bool(_explain_danger_to_claims(cluster, step))
 

@@ -104,6 +104,13 @@ class StepCause(Enum):
         Rerun.SAME,
     )
     PASSWORD_LOST = "its generated password is lost, because {} does not return"  # noqa: S105  # It is a message.
+    ROTATES_PASSWORD = "its controller will rotate the generated password in {} at once"  # noqa: S105  # Likewise
+    PUSHES_PASSWORD = (
+        "its controller would overwrite a generated password at the provider",
+        "To keep the password, create the PushSecret yourself with spec.updatePolicy: IfNotExists. "
+        "(To get a new one, a script needs --allow KIND/NAME.) Then run:",
+        Rerun.EXCEPT,
+    )
     PROMOTES_ABORTED = (
         "its update was aborted, but every replica would get the restored template: {1}",
         "Create the Rollout yourself with its stable template. (To restore this one, a script needs --allow KIND/NAME.) Then run:",
