@@ -9,7 +9,7 @@ from countersign.features.undo.cli.apply.writer import Writer
 from countersign.kube.document import get_mapping, get_name, get_owner_uids, get_uid
 from tests.features.undo.cli._databases import owned_by
 from tests.features.undo.cli._deletions import PRUNE, create, delete, delete_namespace, list_rows
-from tests.features.undo.cli._history import FORBIDDEN, TIMEOUT, build, refer_to
+from tests.features.undo.cli._history import FORBIDDEN, TIMEOUT, build
 from tests.features.undo.cli._retained import _SERVED
 
 GENERATOR = {"dataFrom": [{"sourceRef": {"generatorRef": {"kind": "Password", "name": "db"}}}]}
@@ -153,13 +153,12 @@ def test_replaced_secret_counts_only_if_it_stays(shop, monkeypatch):
     assert (shop.read(secret)["data"], pauses) == ({"a": "b2xk"}, [5, 5])
 
 
-@pytest.mark.parametrize("is_controller", [True, False])
-def test_advice_says_that_a_controllers_newer_password_may_work(shop, is_controller):
+@pytest.mark.parametrize("has_owner", [True, False])
+def test_advice_says_that_a_controllers_newer_password_may_work(shop, has_owner):
     delete(shop, create(shop, "login"))
-    owner = refer_to(create(shop, "user", "Ledger")) | {"controller": is_controller}
-    shop.create(build("Secret", "login", metadata={"ownerReferences": [owner]}, data={"a": "bmV3"}))
+    create(shop, "login", owner=create(shop, "user", "Ledger") if has_owner else None, value="bmV3")
     assert (shop.undo("shop/login"), "--replace" in shop.shown) == (1, True)
-    assert ("may be the working one" in shop.shown) == is_controller
+    assert ("may be the working one" in shop.shown) == has_owner
 
 
 @pytest.mark.parametrize(

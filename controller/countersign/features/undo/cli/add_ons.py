@@ -44,6 +44,8 @@ class AddOn(NamedTuple):
     """The path of a field that a newer object may set, and still count as the restored one."""
     temporary_label: str = ""
     """Deleting an owned object that has this label is no accident."""
+    expects_change: Callable[[JsonObject], bool] | None = None
+    """Says of the live `owner` whether new values in its restored Secret are only a warning."""
     check: Callable[[UndoStep, FindObject], StepNote | None] | None = None
     """Says what harm a restore does. A note with a remedy is a question, and any other a warning."""
 
@@ -80,6 +82,14 @@ def _rotates(external_secret: JsonObject) -> bool:
     for number, unit in _GO_DURATION_PART.findall(interval):
         seconds += float(number) * _SECONDS_BY_UNIT[unit]
     return 0 < seconds < _NEVER.total_seconds()
+
+
+def _fetches_or_rotates(external_secret: JsonObject) -> bool:
+    return not _has_generator(external_secret) or _rotates(external_secret)
+
+
+def _is_of_cert_manager(certificate: JsonObject) -> bool:
+    return get_string(certificate, "apiVersion").startswith("cert-manager.io/")
 
 
 def _check_push_secret(step: UndoStep, _: FindObject) -> StepNote | None:
@@ -126,6 +136,13 @@ _ADD_ONS: Final = (
         temporary_label="cert-manager.io/next-private-key",
     ),
     AddOn(
+        kind="secrets",
+        reason="cert-manager renews a restored certificate that is due, and may replace its key.",
+        source="https://github.com/cert-manager/cert-manager: pkg/controller/certificates/trigger",
+        owner="Certificate",
+        expects_change=_is_of_cert_manager,
+    ),
+    AddOn(
         "externalsecrets.external-secrets.io",
         "A new ExternalSecret runs its generators, unless its immutable target exists.",
         "https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
@@ -138,6 +155,13 @@ _ADD_ONS: Final = (
         "https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
         owner="ExternalSecret",
         tolerated=("immutable",),
+    ),
+    AddOn(
+        kind="secrets",
+        reason="A new ExternalSecret fetches or generates its values at once.",
+        source="https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
+        owner="ExternalSecret",
+        expects_change=_fetches_or_rotates,
     ),
     AddOn(
         kind="pushsecrets.external-secrets.io",

@@ -136,7 +136,7 @@ def undo_changes(
             return 0
     gaps = find_gaps(selection, plan.steps, context.records, evicted)
     gaps += find_data_left_to_controllers(context, wanted, plan)
-    gaps += list_warnings_of_steps(plan)
+    gaps += list_warnings_of_steps([step for step in plan.steps if step.writes], plan.names)
     gaps += [*unrecorded, *retired]
     gaps += find_successors_without_copies(cluster, selection, plan)
     gaps += find_lost_objects_of_definitions(plan)
@@ -247,13 +247,14 @@ def _apply_and_verify(
     """However it ends, it prints the command that reverses what it has done."""
     terminal = context.terminal
     failed: dict[ObjectLocation, UndoStep] = {}
+    unsettled: set[ObjectLocation] = set()
     known = list(gaps)
     try:
         if plan.has_work:
             terminal.set_progress("Applying the plan ...")
-            apply_plan(context, plan, journal, failed)
+            unsettled = apply_plan(context, plan, journal, failed)
         terminal.set_progress("Reading the objects back ...")
-        results = verify_steps(context.cluster, count_stopped_as_replaced(plan.steps), failed)
+        results = verify_steps(context, count_stopped_as_replaced(plan.steps), failed, unsettled)
         is_marked = journal.mark_undone([result.remaining for result in results])
         if not is_marked and any(step.action is UndoAction.REVERT for step in plan.steps):
             description = f"Warning: the changes could not be marked as undone: {journal.fault}."

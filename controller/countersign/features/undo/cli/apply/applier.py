@@ -7,7 +7,6 @@ objects are recorded, so that the run can be continued or reversed. A second Ctr
 import os
 import signal
 import sys
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
@@ -52,14 +51,16 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import get_mapping, get_uid
 from countersign.kube.errors import CountersignError
 
-_SECONDS_FOR_CONTROLLERS: Final = 5
 _STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctrl-C again.\n"
 
 
 def apply_plan(
     context: Context, plan: Plan, journal: UndoJournal, failed: dict[ObjectLocation, UndoStep]
-) -> None:
-    """Adds the steps that fail to `failed`, also if it is interrupted."""
+) -> set[ObjectLocation]:
+    """Writes the steps, and returns the written Secrets that a controller may still change.
+
+    It adds the steps that fail to `failed`, also if it is interrupted.
+    """
     writer = Writer(context, journal, plan.steps)
 
     def stop() -> None:
@@ -81,9 +82,7 @@ def apply_plan(
         finally:
             writer.report_unfinished_replacements()
             failed.update(writer.failed)
-    if writer.has_replaced_secret():  # Reading it back at once would miss its controller's answer.
-        context.terminal.set_progress("Checking that the replaced Secrets stay as they are ...")
-        time.sleep(_SECONDS_FOR_CONTROLLERS)
+    return writer.find_unsettled_secrets()
 
 
 def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Writer) -> None:

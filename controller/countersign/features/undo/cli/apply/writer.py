@@ -156,11 +156,19 @@ class Writer:
         """The steps that create what was deleted for a replacement, and is still missing."""
         return self.drop_failed(self.replacements.missing.values())
 
-    def has_replaced_secret(self) -> bool:
-        return any(
-            step.action is UndoAction.REPLACE and step.place.qualified_resource == "secrets"
-            for step, _ in self._written.values()
-        )
+    def find_unsettled_secrets(self) -> set[ObjectLocation]:
+        """Returns the Secrets that were replaced, and the restored ones that had an owner.
+
+        A restored token is not among them, since it always gets a new value.
+        """
+        secrets = set()
+        for place, (step, _) in self._written.items():
+            if place.qualified_resource != "secrets":
+                continue
+            had_owner = step.recreates and bool(get_owner_uids(step.wanted))
+            if step.action is UndoAction.REPLACE or (had_owner and not step.is_token):
+                secrets.add(place)
+        return secrets
 
     def report_unfinished_replacements(self) -> None:
         for place in sorted(self.replacements.missing):
@@ -365,7 +373,10 @@ class Writer:
             edit_object(self._cluster, step.place, written, partial(hand_over, step))
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
             is_gone = isinstance(error, KubectlError) and error.is_not_found
-            if (owners and not get_owner_uids(written)) or is_created_paused(step):
+            is_unfinished = (owners and not get_owner_uids(written)) or is_created_paused(step)
+            if is_unfinished and is_gone:
+                self.fail(step, StepCause.DELETED_AGAIN.of())
+            elif is_unfinished:
                 self.fail(step, StepCause.UNFINISHED.of(str(error)))
             elif not is_gone:  # verify/steps.py reports an object that is gone again.
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."

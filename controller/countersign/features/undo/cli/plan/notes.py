@@ -31,6 +31,10 @@ class Rerun(Enum):
 
 
 _REPLACE: Final = "To bring back the old version instead (the newer one is saved first), run:"
+_TRY_NEWER_PASSWORD: Final = (
+    "The newer password may be the working one, so try it first. "  # noqa: S105  # It is a message.
+    "Only if it fails, bring back the old one (the newer one is saved first):"
+)
 _AS_ADMINISTRATOR: Final = "Ask a cluster administrator to run:"
 READ_AGAIN: Final = "Once the API server answers, run:"
 
@@ -123,11 +127,7 @@ class StepCause(Enum):
         "Check the current values of those fields yourself.",
     )
     NAME_TAKEN = "a newer object has its name: it differs in {}", _REPLACE, Rerun.REPLACE
-    NEWER_HAS_CONTROLLER = (
-        "it belongs to a controller",
-        "The newer password may be the working one, so try it first. Only if it fails, bring back the old one (the newer one is saved first):",
-        Rerun.REPLACE,
-    )
+    NEWER_HAS_CONTROLLER = "it belongs to a controller", _TRY_NEWER_PASSWORD, Rerun.REPLACE
     CLUSTER_NAME_TAKEN = (
         "a newer object has its name: it differs in {}",
         "undo replaces no cluster-scoped object, so correct those fields yourself.",
@@ -323,6 +323,12 @@ class StepCause(Enum):
         "Stop that controller, or remove its reason, such as cert-manager's latest CertificateRequest. Then run:",
         Rerun.REPLACE,
     )
+    KEYS_OVERWRITTEN = (
+        "a controller has changed its keys since it was restored: {}",
+        _TRY_NEWER_PASSWORD,
+        Rerun.REPLACE,
+    )
+    KEYS_RENEWED = "its controller has renewed these keys since it was restored: {}"
     STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
 
     def of(self, *details: Detail) -> "StepNote":

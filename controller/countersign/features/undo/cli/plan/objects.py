@@ -9,7 +9,6 @@ from typing import Final
 from countersign.features.undo.cli.plan.compare import (
     RESTARTED_AT,
     compare_with_recreated,
-    has_controller,
     is_regenerated,
     name_fields,
 )
@@ -49,7 +48,14 @@ from countersign.features.undo.history.manifests import (
     list_time_to_live_keys,
 )
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
-from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, is_terminating
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_owner_uids,
+    get_string,
+    is_terminating,
+)
 
 _ENFORCED_LEVEL: Final = "pod-security.kubernetes.io/enforce"
 _REQUESTED_SIZE: Final = ["spec", "resources", "requests", "storage"]
@@ -299,7 +305,7 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
     if not _may_replace(step, rewind, replace=replace):
         cause = StepCause.NAME_TAKEN if step.place.namespace else StepCause.CLUSTER_NAME_TAKEN
         obstacles = [cause.of(differences)]
-        if step.place.qualified_resource == "secrets" and has_controller(step.live):
+        if step.place.qualified_resource == "secrets" and get_owner_uids(step.live):
             obstacles.append(StepCause.NEWER_HAS_CONTROLLER.of())
         return step.skip(*obstacles, action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):

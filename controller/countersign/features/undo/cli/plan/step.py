@@ -18,7 +18,7 @@ from countersign.features.undo.cli.read.presence import Unreadable, is_server_er
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import JsonObject, get_mapping, get_uid
+from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
 
 
 class UndoAction(Enum):
@@ -133,6 +133,11 @@ class UndoStep(NamedTuple):
     @property
     def is_claim(self) -> bool:
         return self.place.qualified_resource == CLAIMS
+
+    @property
+    def is_token(self) -> bool:
+        """Whether it is a Secret with a ServiceAccount's token, which Kubernetes fills."""
+        return get_string(self.wanted, "type") == "kubernetes.io/service-account-token"
 
     @property
     def recreates(self) -> bool:

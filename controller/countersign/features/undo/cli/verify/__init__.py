@@ -8,10 +8,10 @@ Start with `verdict.py`. A verdict is a list of findings, and the exit status fo
    for the objects of a deleted CRD. `unrecorded.py` checks that the named namespace is recorded.
    `stuck.py` explains a deletion that finalizers hold, and `empty_disks.py` finds the StatefulSets
    that return without their PVCs.
-2. Once it is applied, `steps.py` reads the objects back, and `needs.py` checks that what they
-   need exists. `restarts.py` finds the pods that may still have the replaced values of a ConfigMap
-   or Secret, `outside.py` the restored webhooks without a ready pod, and `others.py` further
-   deletions that the user may have meant.
+2. Once it is applied, `steps.py` reads the objects back, `secrets.py` checks that Secrets stay,
+   and `needs.py` that what the objects need exists. `restarts.py` finds the pods that may still
+   have the replaced values of a ConfigMap or Secret, `outside.py` the restored webhooks without a
+   ready pod, and `others.py` further deletions that the user may have meant.
 3. With `--wait`, `readiness.py` then waits for the workloads, and `rollouts.py` judges each of them
    by its status.
 

@@ -15,6 +15,7 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
+from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.kube.document import trace_owners
@@ -53,11 +54,11 @@ def find_data_left_to_controllers(
         yield UndoFinding("", FindingCause.OPERATED_DISK, description, _REMEDY)
 
 
-def list_warnings_of_steps(plan: Plan) -> Iterator[UndoFinding]:
-    for step in plan.steps:
-        if step.warning and step.writes:
-            name = plan.names.describe(step.place)
-            description = f"Warning for {name}: {describe_notes([step.warning], plan.names)}."
+def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
+    for step in steps:
+        if step.warning:
+            name = names.describe(step.place)
+            description = f"Warning for {name}: {describe_notes([step.warning], names)}."
             yield UndoFinding(name, FindingCause.ADD_ON, description)
 
 

@@ -12,6 +12,7 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction
 from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.custom_resources import list_warnings_of_steps
 from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
 from countersign.features.undo.cli.verify.others import find_other_deletions
 from countersign.features.undo.cli.verify.outside import find_absent_services, find_silent_webhooks
@@ -59,9 +60,11 @@ def judge(
 ) -> UndoVerdict:
     """Returns the verdict on the applied plan. `known` are the findings from earlier stages."""
     remaining = [result.remaining for result in results]
+    with_new_warning = [result.remaining for result in results if not result.planned.warning]
     findings = list(explain_obstacles(remaining, plan.names))
     findings += find_absent_services(context, plan, remaining)
     findings += known
+    findings += list_warnings_of_steps(with_new_warning, plan.names)
     unmet = verify_needs(RecordedKinds(context.reader, plan.history), plan.steps)
     findings += explain_unmet_needs(context, plan, unmet)
     findings += _list_limits(selection, plan, results)

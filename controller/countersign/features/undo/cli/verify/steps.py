@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from countersign.cli.kubectl import KubectlClient
+from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.autoscalers import (
     differs_only_in_replicas,
     excuse_autoscaled_replicas,
@@ -26,6 +27,7 @@ from countersign.features.undo.cli.read.presence import (
     is_deleted,
     is_server_error,
 )
+from countersign.features.undo.cli.verify.secrets import read_after_pause, verify_old_keys
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_owner_uids, get_uid
@@ -44,10 +46,16 @@ class StepResult(NamedTuple):
 
 
 def verify_steps(
-    cluster: KubectlClient, steps: Sequence[UndoStep], failed: Mapping[ObjectLocation, UndoStep]
+    context: Context,
+    steps: Sequence[UndoStep],
+    failed: Mapping[ObjectLocation, UndoStep],
+    unsettled: set[ObjectLocation],
 ) -> list[StepResult]:
+    """Returns the result of each step. The `unsettled` Secrets are read last (secrets.py)."""
+    cluster = context.cluster
     written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
-    live = try_reading_live_objects(cluster, written)
+    live = dict(try_reading_live_objects(cluster, written - unsettled))
+    live.update(read_after_pause(context, written & unsettled))
     absent_owners = {uid for step in failed.values() for uid in step.old_uids}
     results = []
     for step in steps:
@@ -60,7 +68,7 @@ def verify_steps(
             continue
         remaining = failed.get(step.place, step)
         if step.place in written:
-            remaining = _verify_step(cluster, step, live, steps)
+            remaining = _verify_step(cluster, step, live, steps, unsettled)
         results.append(StepResult(step, remaining, has_failed=step.place in failed))
     return results
 
@@ -92,7 +100,11 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
 
 
 def _verify_step(
-    cluster: KubectlClient, step: UndoStep, live: LiveObjects, plan: Sequence[UndoStep]
+    cluster: KubectlClient,
+    step: UndoStep,
+    live: LiveObjects,
+    plan: Sequence[UndoStep],
+    unsettled: set[ObjectLocation],
 ) -> UndoStep:
     """Returns what is left to do of a written step. Its obstacles say what has not worked."""
     found = live[step.place]
@@ -106,7 +118,11 @@ def _verify_step(
         return step.take(UndoAction.NOTHING)
     if step.recreates and is_deleted(found):
         return step.skip(StepCause.DELETED_AGAIN.of())
-    return _verify_fields(cluster, step, get_document(found), plan)
+    verified = _verify_fields(cluster, step, get_document(found), plan)
+    is_restored_secret = step.place in unsettled and step.action is not UndoAction.REPLACE
+    if is_restored_secret and verified.action is UndoAction.DIFFERS:
+        return verify_old_keys(cluster, step, get_document(found), plan)
+    return verified
 
 
 def _verify_fields(
