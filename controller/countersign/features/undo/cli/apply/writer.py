@@ -265,7 +265,8 @@ class Writer:
         ownership = LiveOwnership(self._cluster)
         [again] = spare_owners_of_data(ownership, [again], self._exempt)
         [again] = add_questions(ownership, [again], self._exempt)
-        is_answered = again.question == step.question or self._options.is_allowed(step.place)
+        is_same = again.question == step.question and again.question_values == step.question_values
+        is_answered = is_same or self._options.is_allowed(step.place)
         if again.question and not is_answered:
             self.fail(step, again.question)
         elif again.action in (step.action, UndoAction.REPLACE, UndoAction.FINISH):

@@ -66,6 +66,8 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
     terminal = context.terminal
     place = step.place
     terminal.print_line(style_yellow(sanitize_line(f"{name} needs your consent, because {harm}.")))
+    for line in step.question_values:
+        terminal.print_line(f"  {sanitize_line(line)}")
     changes = [change.entry.name for change in step.changes]
     if len(changes) > _MAX_LISTED:
         changes = [name]

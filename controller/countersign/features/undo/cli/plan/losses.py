@@ -15,6 +15,7 @@ from countersign.api.deletion_triggers import DELETION_TRIGGERS
 from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.plan.compare import RESTARTED_AT, name_fields
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.question_values import describe_fields
 from countersign.features.undo.cli.plan.rewind import is_bookkeeping
 from countersign.features.undo.cli.plan.step import RECREATIONS, UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import list_ordinals
@@ -141,13 +142,14 @@ def add_questions(
             fields = [field for field in _diff_with(step, latest) if _may_cause_loss(step, field)]
             if not (fields and has_data(step, latest)):
                 return step
+            values = describe_fields(step, latest, fields)
         except MALFORMED_DATA_ERRORS:
             return step.skip(StepCause.MALFORMED.of())
         names = name_fields(fields)
         question = StepCause.MAY_LOSE_DATA.of(names)
         if deletion:
             question = StepCause.OLDER_THAN_DELETED.of([deletion.entry.name], names)
-        return step._replace(question=question)
+        return step._replace(question=question, question_values=values)
 
     return list(map(add_question, steps))
 

@@ -102,6 +102,8 @@ class UndoStep(NamedTuple):
     """It is set if the live object cannot be read. Such a step never writes."""
     question: StepNote | None = None
     """The harm that writing the object may do. Without consent to it, it becomes the obstacle."""
+    question_values: Sequence[str] = ()
+    """The lines that say how the question's fields would change (question_values.py)."""
     warning: StepNote | None = None
     """A harm that needs no consent."""
     part_of: frozenset[str] = frozenset()

@@ -62,6 +62,21 @@ def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
             yield UndoFinding(name, FindingCause.ADD_ON, description)
 
 
+def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
+    """Yields one warning for all reverts that needed the question about data."""
+    reverts = [step for step in steps if step.action is UndoAction.REVERT]
+    reverted = [names.describe(step.place) for step in reverts if step.question]
+    if reverted:
+        subject = format_truncated_list(sorted(reverted), _MAX_LISTED)
+        description = (
+            f"Warning: only the values return for {subject}. "
+            "A controller may already have deleted data because of the reverted change."
+        )
+        yield UndoFinding(
+            subject=subject, cause=FindingCause.ONLY_VALUES, description=description, remedy=_REMEDY
+        )
+
+
 def _get_kind(step: UndoStep) -> GroupResource:
     return GroupResource(step.place.group, step.place.resource)
 

@@ -12,7 +12,10 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction
 from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.custom_resources import list_warnings_of_steps
+from countersign.features.undo.cli.verify.custom_resources import (
+    list_warnings_of_steps,
+    warn_of_reverted_values,
+)
 from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
 from countersign.features.undo.cli.verify.others import find_other_deletions
 from countersign.features.undo.cli.verify.outside import find_absent_services, find_silent_webhooks
@@ -39,6 +42,7 @@ def forecast(
         *explain_obstacles(plan.steps, plan.names),
         *find_absent_services(context, plan, plan.steps),
         *gaps,
+        *warn_of_reverted_values(plan.steps, plan.names),
         *explain_unmet_needs(context, plan, unmet),
         *find_other_deletions(context, selection, plan),
     ]
@@ -65,6 +69,8 @@ def judge(
     findings += find_absent_services(context, plan, remaining)
     findings += known
     findings += list_warnings_of_steps(with_new_warning, plan.names)
+    applied = [result.planned for result in results if not result.has_failed]
+    findings += warn_of_reverted_values(applied, plan.names)
     unmet = verify_needs(RecordedKinds(context.reader, plan.history), plan.steps)
     findings += explain_unmet_needs(context, plan, unmet)
     findings += _list_limits(selection, plan, results)

@@ -33,6 +33,7 @@ class FindingCause(Enum):
     """The selection overlaps a gap in the history (coverage.py)."""
     # What a custom resource's controller may have deleted (custom_resources.py)
     ONLY_MANIFEST = auto()
+    ONLY_VALUES = auto()
     OPERATED_DISK = auto()
     ADD_ON = auto()
     # What is outside the plan's namespaces (outside.py)
