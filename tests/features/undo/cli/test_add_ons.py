@@ -11,6 +11,7 @@ from tests.features.undo.cli._databases import owned_by
 from tests.features.undo.cli._deletions import PRUNE, create, delete, delete_namespace, list_rows
 from tests.features.undo.cli._history import FORBIDDEN, TIMEOUT, build
 from tests.features.undo.cli._retained import _SERVED
+from tests.features.undo.history._recorded import COLLECTOR
 
 GENERATOR = {"dataFrom": [{"sourceRef": {"generatorRef": {"kind": "Password", "name": "db"}}}]}
 ONCE = GENERATOR | {"refreshPolicy": "CreatedOnce"}
@@ -313,6 +314,31 @@ def test_rollout_may_count_its_workloads_generation_from_one_again(shop):
     delete(shop, shop.create(build("Rollout", "web", metadata={"annotations": {key: "4"}})))
     shop.mutate = lambda written: written["metadata"].update(annotations={key: "1"})
     assert shop.undo(**PRUNE, privileged=True) == 0
+
+
+@pytest.mark.parametrize(
+    ("document", "verdict"),
+    [
+        (build("ExternalSecret", "db", spec=ONCE), "with consent: its controller would overwrite"),
+        (build("PushSecret", "db", spec=PUSHED), "with consent: its controller would overwrite"),
+        (build_rollout("web:2", abort=True), "with consent: its update was aborted"),
+        (build("ExternalSecret", "db", spec=GENERATOR), "yes\n"),
+    ],
+)
+def test_changes_announces_the_question_of_an_add_on(shop, document, verdict):
+    create(shop, "db")
+    shop.delete(shop.create(document))
+    assert verdict in shop.changes()
+
+
+def test_changes_expects_a_question_if_the_secret_went_with_its_external_secret(shop):
+    external = shop.create(build("ExternalSecret", "db", spec=ONCE))
+    secret = create(shop, "db", owner=external)
+    shop.delete(external)
+    delete(shop, secret, COLLECTOR)
+    assert "undo may ask for consent" in shop.changes()
+    assert shop.undo() == 1
+    assert "needs your consent" in shop.shown
 
 
 def test_advice_for_an_aborted_rollout_ends_well_and_replacing_asks_again(shop):

@@ -80,6 +80,22 @@ def test_changes_announces_the_question_and_keeps_its_values_for_scripts(shop, c
     assert (change["undo"], change["undoState"]) == ("yes", "Possible")
 
 
+@pytest.mark.parametrize(("kind", "may_ask"), [("Ledger", True), ("Deployment", False)])
+def test_changes_reads_no_pvcs_and_says_that_undo_may_ask(shop, monkeypatch, kind, may_ask):
+    shop.create(build_claim(**owned_by(grow(shop, kind))))
+    paths = []
+    send = shop.send_raw_request
+
+    def note_and_send(verb, path, document=None):
+        paths.append(path)
+        return send(verb, path, document)
+
+    monkeypatch.setattr(shop, "send_raw_request", note_and_send)
+    assert ("undo may ask for consent" in shop.changes()) == may_ask
+    assert paths
+    assert not any("persistentvolumeclaims" in path for path in paths)
+
+
 @pytest.mark.parametrize(
     ("member", "key", "old", "new", "asks"),
     [

@@ -19,12 +19,13 @@ from countersign.features.undo.cli.history_health import (
     read_history_write_error,
 )
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
+from countersign.features.undo.cli.plan.controllers import check_add_ons
 from countersign.features.undo.cli.plan.losses import add_questions
+from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoStep, name_objects
 from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.features.undo.cli.read.cascades import name_requester
-from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
@@ -163,13 +164,14 @@ def show_changes(
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
 
-    steps = add_questions(LiveOwnership(cluster), steps, reader.store.exempt_finalizers)
-    with_question = {step.place for step in steps if step.question}
+    # Finding the owners of all PVCs would take hundreds of reads, only to word one column.
+    steps = add_questions(None, steps, reader.store.exempt_finalizers)
+    steps_by_object = {step.place.key: step for step in check_add_ons(cluster, steps)}
     rows = []
     for change, state in assessed:
         verdict = _SHOWN_VERDICTS[state].format(lost=change.why_lost)
-        if state is UndoState.POSSIBLE and change.entry.place in with_question:
-            verdict = "with consent: a controller may delete data"
+        if state is UndoState.POSSIBLE:
+            verdict = _describe_possible_undo(steps_by_object[change.entry.place.key], names)
         rows.append((change, verdict))
     _warn_of_history_problems(terminal, reader, history)
     if rows and history_filter.names:
@@ -202,6 +204,17 @@ def _assess_steps(
     connections = [entry for entry in entries if entry.operation == CONNECT]
     assessed += [(RecordedChange(entry, {}), UndoState.IRREVERSIBLE) for entry in connections]
     return sorted(assessed, key=lambda pair: pair[0].entry.at)
+
+
+def _describe_possible_undo(step: UndoStep, names: ObjectNames) -> str:
+    """Returns the column CAN UNDO for a change that can be undone, perhaps after a question."""
+    if step.question:
+        return f"with consent: {step.question.summarize(names)}"
+    # `undo` may restore a Secret that went with its owner, and that `changes` does not list.
+    lacks_secret = step.warning is not None and step.warning.cause is StepCause.PASSWORD_LOST
+    if step.may_get_question or lacks_secret:
+        return "yes, but undo may ask for consent"
+    return _SHOWN_VERDICTS[UndoState.POSSIBLE]
 
 
 def _warn_of_history_problems(terminal: Terminal, reader: HistoryReader, history: History) -> None:

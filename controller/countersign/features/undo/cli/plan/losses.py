@@ -109,14 +109,15 @@ def deletes_its_claims(live: JsonObject) -> bool:
 
 
 def add_questions(
-    cluster: Ownership,
+    cluster: Ownership | None,
     steps: Sequence[UndoStep],
     exempt: Collection[str],
     later: Sequence[RecordedChange] = (),
 ) -> list[UndoStep]:
     """Sets the `question` of each step that gives older contents to an object with data.
 
-    `later` are the latest deletions of the steps' names, where those are not selected.
+    `later` are the latest deletions of the steps' names, where those are not selected. Without a
+    `cluster`, it reads nothing, and sets `may_get_question` where only the PVCs' owners could tell.
     """
     deletions = {step.place.key: step.deletions[-1] for step in steps if step.deletions}
     deletions |= {change.entry.place.key: change for change in later if not change.entry.lost}
@@ -132,7 +133,7 @@ def add_questions(
         defines_data = any(row.defines_data for row in find_add_ons(step.place, step.wanted))
         if defines_data or step.old_uids & former_owners:
             return True
-        return bool(_explain_danger_to_claims(cluster, step))
+        return cluster is not None and bool(_explain_danger_to_claims(cluster, step))
 
     def add_question(step: UndoStep) -> UndoStep:
         # The data of a deleted object may have outlived it.
@@ -140,8 +141,11 @@ def add_questions(
         latest = get_mapping(deletion.body, "object") if deletion else step.live
         try:
             fields = [field for field in _diff_with(step, latest) if _may_cause_loss(step, field)]
-            if not (fields and has_data(step, latest)):
+            if not fields:
                 return step
+            if not has_data(step, latest):
+                is_open = cluster is None and is_custom_resource_group(step.place.group)
+                return step._replace(may_get_question=is_open)
             values = describe_fields(step, latest, fields)
         except MALFORMED_DATA_ERRORS:
             return step.skip(StepCause.MALFORMED.of())

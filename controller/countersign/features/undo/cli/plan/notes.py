@@ -342,6 +342,10 @@ class StepNote(NamedTuple):
     def describe(self, names: ObjectNames) -> str:
         return self.cause.template.format(*(_format_detail(part, names) for part in self.details))
 
+    def summarize(self, names: ObjectNames) -> str:
+        """Returns the sentence up to its colon, which leaves out the details."""
+        return self.describe(names).partition(": ")[0]
+
 
 def needs_administrator(remedy: str) -> bool:
     return remedy.lower().endswith(_AS_ADMINISTRATOR.lower())

@@ -104,6 +104,8 @@ class UndoStep(NamedTuple):
     """The harm that writing the object may do. Without consent to it, it becomes the obstacle."""
     question_values: Sequence[str] = ()
     """The lines that say how the question's fields would change (question_values.py)."""
+    may_get_question: bool = False
+    """Whether only a lookup that was left out could tell if it has a `question` (losses.py)."""
     warning: StepNote | None = None
     """A harm that needs no consent."""
     part_of: frozenset[str] = frozenset()

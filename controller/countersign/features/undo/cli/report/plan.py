@@ -240,7 +240,7 @@ def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: Pla
         hint = "" if note.cause.rerun else note.cause.remedy.removesuffix(".")
         notes.append(f"{note.describe(plan.names)}. {hint}".removesuffix(". "))
     if step.question:  # Its details follow with the question itself.
-        notes.append(step.question.describe(plan.names).partition(": ")[0])
+        notes.append(step.question.summarize(plan.names))
     notes.append(_ADDED.get(step.reason, ""))
     is_contents = step.reason in (JoinReason.IN_RECORD, JoinReason.IN_CASCADE)
     if is_contents and (deleter := _find_separate_deleter(step, selection)):
