@@ -6,7 +6,6 @@ import shlex
 
 import pytest
 
-from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._databases import build_claim, owned_by, retain
 from tests.features.undo.cli._deletions import SHOP, delete
 from tests.features.undo.cli._helm import FIRST, chart, install, set_status
@@ -64,12 +63,34 @@ def test_each_object_has_its_own_question_with_its_fields_and_commands(shop):
     assert "-  shards: 1" in shop.changes(re.search(r"changes (change-\w+)", question)[1])
 
 
-def test_misspelt_allow_changes_nothing(shop):
-    grow(shop)
-    shop.add_deleted_configmap()
-    with pytest.raises(CountersignError, match="--allow 'topic/order' matches none"):
-        shop.undo(allow=["topic/order"])
-    assert not shop.calls
+def test_misspelt_allow_answers_nothing(shop):
+    topic = grow(shop)
+    assert shop.undo(allow=["topic/order"]) == 1
+    assert "no question of this undo needs --allow 'topic/order'" in shop.shown
+    assert "a script needs --allow 'KIND NAMESPACE/NAME'" in shop.shown
+    assert list_commands(shop) == [["--by", "kiro"]]
+    assert shop.read(topic)["spec"] == NEW
+
+
+@pytest.mark.parametrize("value", ["HelmRelease/shop", "ConfigMap shop/settings", ""])
+def test_allow_that_no_question_needs_is_only_a_warning(shop, value):
+    settings = shop.add_deleted_configmap()
+    for dry_run in (True, False, False):
+        assert shop.undo(allow=[value], dry_run=dry_run) == 0
+        assert f"Warning: no question of this undo needs --allow '{value}'." in shop.shown
+    assert shop.read(settings)
+
+
+def test_allow_warns_before_the_first_write_if_it_answers_for_several_objects(shop):
+    shop.add_namespace("staging")
+    topics = [grow(shop), grow(shop, namespace="staging")]
+    assert shop.undo(allow=["KafkaTopic shop/orders"], dry_run=True) == 1
+    assert "Warning: --allow" not in shop.shown
+    assert "no question" not in shop.shown
+    assert shop.undo(allow=["kafkatopic/orders"], answers=["y"]) == 0
+    before_writes = shop.shown.split("[y/N]")[0]
+    assert "for 2 objects: KafkaTopic shop/orders, KafkaTopic staging/orders." in before_writes
+    assert [shop.read(topic)["spec"] for topic in topics] == [OLD, OLD]
 
 
 def test_changes_announces_the_question_and_keeps_its_values_for_scripts(shop, capsys):

@@ -61,6 +61,7 @@ from countersign.features.undo.cli.select.arguments import add_possible_causes
 from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.evictions import find_evicted_users
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.answers import warn_of_unclear_answers
 from countersign.features.undo.cli.verify.coverage import find_missed_deletions
 from countersign.features.undo.cli.verify.custom_resources import (
     find_data_left_to_controllers,
@@ -142,6 +143,7 @@ def undo_changes(
     gaps += find_lost_objects_of_definitions(plan)
     gaps += find_empty_stateful_sets(context, plan)
     gaps += find_undeployed(context, plan)
+    gaps += warn_of_unclear_answers(options, plan)
     if plan.blockers.held:
         gaps.append(explain_stuck_deletion(context, plan.blockers.held))
     if not may_save and any(map(overwrites, plan.steps)):

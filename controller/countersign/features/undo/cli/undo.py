@@ -97,8 +97,8 @@ def _build_parser() -> argparse.ArgumentParser:
         "--allow",
         action="append",
         default=[],
-        metavar="KIND/NAME",
-        help="answer yes to the question about this object, named as the plan prints it or as KIND/NAME; its controller may then delete data (repeatable)",
+        metavar="OBJECT",
+        help="answer yes to the question about this object, named as 'KIND NAMESPACE/NAME', or as KIND/NAME for every selected namespace; its controller may then delete data (repeatable)",
     )
     dangerous.add_argument(
         "--finish-deletions",

@@ -36,6 +36,7 @@ _TRY_NEWER_PASSWORD: Final = (
     "Only if it fails, bring back the old one (the newer one is saved first):"
 )
 _AS_ADMINISTRATOR: Final = "Ask a cluster administrator to run:"
+ALLOW_ONE: Final = "--allow 'KIND NAMESPACE/NAME'"
 READ_AGAIN: Final = "Once the API server answers, run:"
 
 
@@ -93,18 +94,21 @@ class StepCause(Enum):
     # Questions about one object
     MAY_LOSE_DATA = (
         "a controller may delete data if it gets its old values: {}",
-        "Compare the values, and back up the data. To be asked (a script needs --allow KIND/NAME), run in a terminal:",
+        "Compare the values, and back up the data. "
+        f"To be asked (a script needs {ALLOW_ONE}), run in a terminal:",
         Rerun.SAME,
     )
     OLDER_THAN_DELETED = (
         "a controller may delete data if it returns with older values than it last had: {1}",
-        "To get the older values, a script needs --allow KIND/NAME. To restore it as it was last deleted, run:",
+        f"To get the older values, a script needs {ALLOW_ONE}. "
+        "To restore it as it was last deleted, run:",
         Rerun.BY_NAME,
     )
     # Questions and warnings from add_ons.py
     GENERATES_PASSWORD = (
         "its controller would overwrite a generated password: {}",
-        "To keep the password, create the ExternalSecret yourself with spec.target.immutable: true. (To get a new one, a script needs --allow KIND/NAME.) Then run:",
+        "To keep the password, create the ExternalSecret yourself with spec.target.immutable: true. "
+        f"(To get a new one, a script needs {ALLOW_ONE}.) Then run:",
         Rerun.SAME,
     )
     PASSWORD_LOST = "its generated password is lost, because {} does not return"  # noqa: S105  # It is a message.
@@ -112,12 +116,13 @@ class StepCause(Enum):
     PUSHES_PASSWORD = (
         "its controller would overwrite a generated password at the provider",
         "To keep the password, create the PushSecret yourself with spec.updatePolicy: IfNotExists. "
-        "(To get a new one, a script needs --allow KIND/NAME.) Then run:",
+        f"(To get a new one, a script needs {ALLOW_ONE}.) Then run:",
         Rerun.EXCEPT,
     )
     PROMOTES_ABORTED = (
         "its update was aborted, but every replica would get the restored template: {1}",
-        "Create the Rollout yourself with its stable template. (To restore this one, a script needs --allow KIND/NAME.) Then run:",
+        "Create the Rollout yourself with its stable template. "
+        f"(To restore this one, a script needs {ALLOW_ONE}.) Then run:",
         Rerun.EXCEPT,
     )
     PROMOTES_UNFINISHED = "its update was not promoted yet, but every replica gets {}"

@@ -121,12 +121,12 @@ def _list_known(draft: Draft) -> frozenset[ObjectLocation]:
 
 def _leave_out(draft: Draft, options: UndoOptions) -> list[UndoStep]:
     known = _list_known(draft)
-    for flag, names in (("--except", options.without), ("--allow", options.allow)):
-        for name in names:
-            if not any(options.is_named_by(name, place) for place in known):
-                raise CountersignError(
-                    f"{flag} {name!a} matches none of the selected objects, so nothing was changed. Correct the name: the plan without {flag} lists the objects."
-                )
+    for name in options.without:
+        if not any(options.is_named_by(name, place) for place in known):
+            raise CountersignError(
+                f"--except {name!a} matches none of the selected objects, so nothing was changed. "
+                "Correct the name: the plan without --except lists the objects."
+            )
     return [step for step in draft.steps if not options.is_excepted(step.place)]
 
 

@@ -7,7 +7,7 @@ Start with `verdict.py`. A verdict is a list of findings, and the exit status fo
    `deployed.py` does that for what a deleted Flux or Argo CD object had deployed, and `outside.py`
    for the objects of a deleted CRD. `unrecorded.py` checks that the named namespace is recorded.
    `stuck.py` explains a deletion that finalizers hold, and `empty_disks.py` finds the StatefulSets
-   that return without their PVCs.
+   that return without their PVCs. `answers.py` compares `--allow` with the plan's questions.
 2. Once it is applied, `steps.py` reads the objects back, `secrets.py` checks that Secrets stay,
    and `needs.py` that what the objects need exists. `restarts.py` finds the pods that may still
    have the replaced values of a ConfigMap or Secret, `outside.py` the restored webhooks without a

@@ -48,6 +48,8 @@ class FindingCause(Enum):
     NEED_NOT_CHECKED = auto()
     READ_FAILED = auto()
     """It is unknown whether a needed or deployed object exists."""
+    # The values of --allow (answers.py)
+    UNCLEAR_ANSWER = auto()
     # What a dry run leaves open (apply/trial.py)
     NOT_TRIED = auto()
     # What is left to do (judge.py, restarts.py, others.py)
