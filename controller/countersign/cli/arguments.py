@@ -195,6 +195,15 @@ def fail_for_missing_double_dash(
     parser.error(f"put two dashes before the command: {parser.prog} {meant}")
 
 
+def reject_empty_value(parser: argparse.ArgumentParser, flag: str, value: str | None) -> None:
+    """Exits with a usage error if the flag was given, but is empty. Its default must be None.
+
+    This is for a flag without which a command does more. An unset shell variable must not drop it.
+    """
+    if value == "":
+        parser.error(f"{flag} is empty; in a script, check that the variable is set")
+
+
 def collect_kubectl_flags(options: argparse.Namespace) -> tuple[str, ...]:
     """The flags for kubectl, as they were given."""
     return tuple(

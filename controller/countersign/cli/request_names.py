@@ -53,6 +53,9 @@ def find_change_requests(
     every: Sequence[JsonObject] = ()
     found = set()
     for name in names:
+        if not name.rpartition("/")[2]:  # It would be a part of every name.
+            yield CountersignError("A NAME is empty. In a script, check that the variable is set.")
+            continue
         matching = list(
             {
                 get_name(each): each

@@ -62,6 +62,12 @@ def approve_expecting_error(capsys, desk, *typed, names=("payments",)):
     return capsys.readouterr().err
 
 
+@pytest.mark.parametrize("name", ["", "changerequest/"])
+def test_empty_name_does_not_select_the_only_open_request(capsys, name):
+    desk = FakeReviewKubectl(build_change_request())
+    assert "A NAME is empty" in approve_expecting_error(capsys, desk, "payments", names=[name])
+
+
 @pytest.mark.parametrize("typed", ["", "y", "yes", "payment", "Payments"])
 def test_approving_data_loss_requires_typing_the_exact_target_name(typed):
     desk = FakeReviewKubectl(build_change_request())

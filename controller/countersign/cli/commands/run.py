@@ -35,6 +35,7 @@ from countersign.cli.arguments import (
     build_kubectl,
     build_kubectl_per_context,
     fail_for_missing_double_dash,
+    reject_empty_value,
     split_at_double_dash,
 )
 from countersign.cli.impersonation import describe_how_agent_can_bypass
@@ -103,6 +104,8 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
     if rest and not rest[0].startswith("-"):
         fail_for_missing_double_dash(parser, own, rest[0])
     parser.parse_args(own)  # Parse again, to fail on any unknown arguments that remain
+    if options.new:  # Without a namespace, the agent gets permissions in all.
+        reject_empty_value(parser, "--namespace", options.namespace)
     if not command:
         Terminal(sys.stderr).print_line(
             f"Specify the command to start after --, for example: {get_program_name()} run {options.agent} -- claude"
@@ -115,7 +118,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
         command,
         terminal=Terminal(sys.stderr),
         new=options.new,
-        namespace=options.namespace,
+        namespace=options.namespace or "",
         variables_to_keep=options.keep,
         overrides_kubeconfig=overrides_kubeconfig,
     )
@@ -144,7 +147,7 @@ def kubeconfig_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     child_process.install_exit_handlers()
     made, ends = build_token_kubeconfig(
-        build_kubectl(options), options.agent, options.duration, options.namespace
+        build_kubectl(options), options.agent, options.duration, options.namespace or ""
     )
     Terminal().print_line(json.dumps(made, indent=2))
     Terminal(sys.stderr).print_line(f"The token expires at {format_stored_time(ends)}.")
@@ -330,7 +333,6 @@ def _add_namespace_flag(parser: argparse.ArgumentParser, help_suffix: str) -> No
     parser.add_argument(
         "-n",
         "--namespace",
-        default="",
         metavar="NAME",
         help=f"the default namespace for the agent's commands, instead of your current one{help_suffix}",
     )

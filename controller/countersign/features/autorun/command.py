@@ -32,6 +32,7 @@ from countersign.cli.arguments import (
     build_command_parser,
     build_kubectl_per_context,
     collect_kubectl_flags,
+    reject_empty_value,
 )
 from countersign.cli.child_process import use_exit_handlers
 from countersign.cli.commands.run import add_agent_credentials_for_cluster, create_agent
@@ -175,7 +176,6 @@ def _parse_options(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument(
         "-n",
         "--namespace",
-        default="",
         metavar="NAME",
         help="the agent's default namespace; with --new, the only one in which it gets permissions",
     )
@@ -183,6 +183,9 @@ def _parse_options(arguments: Sequence[str]) -> argparse.Namespace:
         "-y", "--yes", action="store_true", help="apply the changes without asking for confirmation"
     )
     options = parser.parse_args(arguments)
+    if options.new:  # Without a namespace, the agent gets permissions in all.
+        reject_empty_value(parser, "--namespace", options.namespace)
+    options.namespace = options.namespace or ""
     if not (options.agent or options.off):
         parser.error(
             f"specify the agent, for example: {parser.prog} {'--managed claude' if options.managed else 'kiro'}"

@@ -75,6 +75,28 @@ def test_allow_answers_but_is_not_repeated_for_somebody_else(shop, run, answer):
     assert (run(f"undo {answer} {change} --yes")[0], shop.read(topic)["spec"]) == (0, {"days": 1})
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "undo ''",
+        "undo '' -n shop",
+        "undo '' --by kiro --since 9999d",
+        "undo shop/",
+        "undo /db",
+        "undo --by kiro --except ''",
+        "discard shop/",
+        "discard /db",
+        "discard --secret shop/",
+        "discard --secret /db",
+    ],
+)
+def test_name_with_an_empty_part_selects_nothing(shop, run, line):
+    shop.delete(shop.create(build("Secret", "db")))
+    with pytest.raises(CountersignError, match="matches"):
+        run(f"{line} --yes")
+    assert not shop.calls
+
+
 @pytest.mark.parametrize("line", ["discard", "discard shop --all", "discard shop --secret shop/db"])
 def test_discard_takes_exactly_one_target(run, line):
     with pytest.raises(SystemExit):

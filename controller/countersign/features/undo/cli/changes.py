@@ -121,9 +121,10 @@ def changes_command(arguments: Sequence[str]) -> int:
     cluster = build_kubectl(options)
     command = shlex.join(["changes", *arguments])
     with cluster.share_login(), explain_permission_errors(cluster, command):
-        recorded = RecordedNames(cluster, options.namespace)
+        namespace = options.namespace or ""
+        recorded = RecordedNames(cluster, namespace)
         names = join_printed_names(options.names, recorded.are_two_names)
-        choice = HistoryFilter(options.by, options.since, options.namespace, names)
+        choice = HistoryFilter(options.by or "", options.since, namespace, names)
         show_changes(
             cluster, Terminal(), choice, SystemClock().now(), output_format=options.output or ""
         )

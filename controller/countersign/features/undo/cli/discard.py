@@ -6,7 +6,7 @@ from typing import Final
 
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, LABEL_KEPT
-from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, reject_empty_value
 from countersign.cli.confirmation import prompt_user
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
@@ -83,6 +83,8 @@ def discard_command(arguments: Sequence[str]) -> int:
         help="delete the recorded previous values of one Secret; this never requires approval",
     )
     options = parser.parse_args(arguments)
+    reject_empty_value(parser, "NAME", options.name)
+    reject_empty_value(parser, "--secret", options.secret)
     if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
         parser.error("specify what to delete: exactly one of NAME, --secret and --all")
     cluster = build_kubectl(options)

@@ -24,7 +24,6 @@ _TIME: Final = f"{_DAY}([T_ ]({_CLOCK}))?"
 def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--by",
-        default="",
         metavar="AGENT",
         help="select only changes by this agent or username",
     )
@@ -37,7 +36,6 @@ def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "-n",
         "--namespace",
-        default="",
         type=_parse_namespace_argument,
         help="select only changes in this namespace",
     )

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.arguments import build_command_parser, build_kubectl, reject_empty_value
 from countersign.cli.terminal import Terminal
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.dialog import explain_permission_errors
@@ -122,9 +122,10 @@ def undo_command(arguments: Sequence[str]) -> int:
     ):
         # Only the history shows where a value of `--except` ends. `-n` does not apply to it.
         options = _parse_arguments(parser, arguments, RecordedNames(cluster).are_two_names)
-        recorded = RecordedNames(cluster, options.namespace)
+        namespace = options.namespace or ""
+        recorded = RecordedNames(cluster, namespace)
         names = join_printed_names(options.name, recorded.are_two_names)
-        choice = HistoryFilter(options.by, options.since, options.namespace, names)
+        choice = HistoryFilter(options.by or "", options.since, namespace, names)
         if not any(choice):
             print_restorable_deletions(
                 CachingClient(cluster), terminal, now, list_all=options.list_all
@@ -184,6 +185,8 @@ def _parse_arguments(
         else:
             words.append(word)
     options = parser.parse_intermixed_args(words)
+    reject_empty_value(parser, "--by", options.by)
+    reject_empty_value(parser, "--namespace", options.namespace)
     if timeout is not None:
         options.wait = timeout
     if options.list_all and (options.name or options.by or options.since or options.namespace):
