@@ -56,7 +56,7 @@ from countersign.features.undo.cli.report.findings import (
     print_who_can_do_more,
 )
 from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
-from countersign.features.undo.cli.select.advice import suggest_matching_filters
+from countersign.features.undo.cli.select.advice import suggest_authors, suggest_matching_filters
 from countersign.features.undo.cli.select.arguments import add_possible_causes
 from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.evictions import find_evicted_users
@@ -126,8 +126,9 @@ def undo_changes(
     if not (plan.changes or selection.records or evicted):
         if wanted.names:
             raise add_possible_causes(context, wanted, build_unknown_name_error(wanted.names[0]))
+        authors = suggest_authors(context.reader, plan.history, wanted) if wanted.by else None
         terminal.print_line(
-            suggest_matching_filters(context.reader, plan.history, wanted.namespace)
+            authors or suggest_matching_filters(context.reader, plan.history, wanted.namespace)
         )
         if wanted.by and wanted.since:
             terminal.print_line(

@@ -4,15 +4,21 @@ A tool such as `helm uninstall` deletes object by object, some with approval and
 single deletion covers them all.
 """
 
+import re
+import shlex
 from collections import Counter
 from collections.abc import Sequence
+from difflib import SequenceMatcher
 from typing import Final
 
 from countersign.cli.printed_commands import format_command
+from countersign.features.undo.cli.read.cascades import is_housekeeping
 from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.printable import sanitize_line
 
 _MAX_LISTED: Final = 5
 
@@ -45,6 +51,40 @@ def advise_on_namespace(namespace: str) -> str:
     return (
         f"To list what agents changed or deleted in it, run: {format_command('changes', '-n', namespace)}\n"
         f"To undo all of that, or a part with --by AGENT or --since TIME, run: {format_command('undo', '-n', namespace)}"
+    )
+
+
+def suggest_authors(reader: HistoryReader, history: History, wanted: HistoryFilter) -> str | None:
+    """Says who has deleted or changed something in the filter's time and namespace.
+
+    The names that are most like `--by` come first. Returns None if there is nobody, or if `--by` is
+    one of them, and so is not misspelt. Raises KubectlError.
+    """
+    scope = build_scope([wanted.namespace]) if wanted.namespace else EVERYTHING
+    scope = scope._replace(since=wanted.since)
+    counts: Counter[str] = Counter()
+    usernames = {}
+    for entry in reader.widen(history, scope).list_entries(scope):
+        if entry.author and not (entry.undo_run or is_housekeeping(entry)):
+            if wanted.matches_entry(entry):
+                return None
+            counts[entry.author] += 1
+            usernames[entry.author] = entry.username
+    if not counts:
+        return None
+
+    def measure_similarity(author: str) -> float:
+        # People also type only a part, such as the name of a ServiceAccount.
+        spellings = [author, usernames[author], *re.split("[:@/]", author)]
+        typed = wanted.by.casefold()
+        return max(SequenceMatcher(a=typed, b=word.casefold()).ratio() for word in spellings)
+
+    nearest = sorted(counts, key=measure_similarity, reverse=True)
+    flags = [f"--by {shlex.quote(sanitize_line(author))} ({counts[author]})" for author in nearest]
+    return (
+        "No recorded change matches. "
+        "These have deleted or changed something in that time (number of changes): "
+        f"{format_truncated_list(flags, _MAX_LISTED)}."
     )
 
 
