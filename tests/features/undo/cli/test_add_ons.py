@@ -160,6 +160,7 @@ def test_advice_says_that_a_controllers_newer_password_may_work(shop, has_owner)
     create(shop, "login", owner=create(shop, "user", "Ledger") if has_owner else None, value="bmV3")
     assert (shop.undo("shop/login"), "--replace" in shop.shown) == (1, True)
     assert ("may be the working one" in shop.shown) == has_owner
+    assert ("Next: If its deletion or change was part of the accident" in shop.shown) != has_owner
 
 
 @pytest.mark.parametrize(

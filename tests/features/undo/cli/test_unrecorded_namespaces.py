@@ -105,3 +105,22 @@ def test_unreadable_namespace_is_a_warning_only_if_rbac_hides_it(shop, error, st
     shop.errors["get", "/namespaces/shop"] = error
     assert shop.undo(namespace="shop", by="erin") == status
     assert "cannot tell whether" in shop.shown
+
+
+@pytest.mark.parametrize("excluded", [[], ["bank"]])
+@pytest.mark.parametrize(
+    ("flags", "warns"),
+    [
+        ({"by": "argo"}, True),
+        ({"by": "argo", "dry_run": True}, True),
+        ({"by": "erin"}, True),
+        ({"by": "argo", "namespace": "shop"}, False),
+        ({"by": "kiro"}, False),
+    ],
+)
+def test_wide_selection_of_a_person_warns_of_kube_system(shop, excluded, flags, warns):
+    register(shop, ACCOUNT)
+    record_always(shop, exclude=excluded)
+    delete(shop, create(shop, "key"))
+    assert shop.undo(since=NOW, **flags) == 0
+    assert shop.shown.count("kube-system") == int(warns)

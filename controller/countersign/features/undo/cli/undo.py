@@ -28,9 +28,10 @@ _EXAMPLES: Final = """\
   {program} undo                         list the deletions and disks that can still be restored
   {program} undo payments --wait         restore a deleted namespace, and wait until its workloads run
   {program} undo payments/data           restore one PVC or other object
-  {program} undo --by USER --since 1h    restore a prune in all namespaces, with recordDeletions: Always
-  {program} undo -n shop --all-deletions --since 1h   restore what anybody deleted there
+  {program} undo --by USER --since TIME  restore a prune in all namespaces, with recordDeletions: Always
+  {program} undo -n shop --all-deletions --since TIME   restore what anybody deleted there
 
+Take TIME from the list, because an earlier time also selects deliberate deletions.
 If undo is interrupted, run the same command again to continue."""
 
 

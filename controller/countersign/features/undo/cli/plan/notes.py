@@ -30,7 +30,9 @@ class Rerun(Enum):
     WAIT = auto()
 
 
-_REPLACE: Final = "To bring back the old version instead (the newer one is saved first), run:"
+# A wide selection also has deliberate replacements, such as another team's new disk.
+_IF_ACCIDENT: Final = "If its deletion or change was part of the accident"
+_REPLACE: Final = f"{_IF_ACCIDENT}, bring back the old version (the newer one is saved first):"
 _TRY_NEWER_PASSWORD: Final = (
     "The newer password may be the working one, so try it first. "  # noqa: S105  # It is a message.
     "Only if it fails, bring back the old one (the newer one is saved first):"
@@ -251,7 +253,8 @@ class StepCause(Enum):
     )
     MAY_NOT_REPLACE = (
         "you may not replace the newer PVC",
-        "To bring back the old version instead (the newer one is saved first), ask a cluster administrator to run:",
+        f"{_IF_ACCIDENT}, bring back the old version (the newer one is saved first). "
+        f"{_AS_ADMINISTRATOR}",
         Rerun.REPLACE,
     )
     # Writing

@@ -14,7 +14,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.live import list_all_pages, read_collection
 from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
 from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.kube.document import get_name, get_string_map
 
 
@@ -25,10 +25,14 @@ def find_unrecorded_namespace(
     is_for_people = wanted.by or context.options.all_deletions
     if wanted.names or not (is_for_people and (wanted.namespace or wanted.since)):
         return
+    entries = history.list_entries(history.scope)
+    matching = [entry for entry in entries if wanted.matches_entry(entry) and not entry.undo_run]
+    if wanted.by and any(entry.agents for entry in matching):
+        return
     where = f"namespace {wanted.namespace}" if wanted.namespace else "this cluster"
     try:
-        has_some, has_all = _find_what_is_recorded(context, history, wanted)
-        if has_all or (wanted.by and _is_agent(context.cluster, wanted.by)):
+        has_some, has_all = _find_what_is_recorded(context, matching, wanted)
+        if (has_all and wanted.namespace) or (wanted.by and _is_agent(context.cluster, wanted.by)):
             return
     except KubectlError as error:
         description = (
@@ -39,8 +43,10 @@ def find_unrecorded_namespace(
         )
         return
     fact = f"Countersign does not record every deletion in {where}"
-    if has_some:
-        fact = "Warning: in some namespaces, Countersign does not record every deletion"
+    if has_all:
+        fact = "Warning: most deletions in kube-system are not recorded"
+    elif has_some:
+        fact = "Warning: in some namespaces, such as kube-system, most deletions are not recorded"
     yield UndoFinding(
         "",
         FindingCause.NOT_IN_HISTORY,
@@ -66,19 +72,16 @@ def select_unrecorded(context: Context, history: History, namespaces: set[str]) 
 
 
 def _find_what_is_recorded(
-    context: Context, history: History, wanted: HistoryFilter
+    context: Context, matching: Sequence[HistoryEntry], wanted: HistoryFilter
 ) -> tuple[bool, bool]:
     """Whether the user's deletions are recorded in some of the selected namespaces, and in all.
 
-    The history answers first, since the accident may have deleted the environment too.
+    "All" leaves out the namespaces that no environment can record, such as kube-system. The
+    `matching` entries answer first, since the accident may have deleted the environment too.
     """
     cluster = context.cluster
     store = context.reader.store
     never = list_unrecorded_namespaces(store.own_namespace)
-    entries = history.list_entries(history.scope)
-    matching = [entry for entry in entries if wanted.matches_entry(entry) and not entry.undo_run]
-    if wanted.by and any(entry.agents for entry in matching):
-        return True, True
     if wanted.namespace in never:
         return False, False
     # Without `Always`, a person has entries only if their requests require approval.
