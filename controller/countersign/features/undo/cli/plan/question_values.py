@@ -22,7 +22,7 @@ _SENSITIVE_NAME: Final = re.compile(r"pass|pwd|token|secret|credential|key\b|pin
 
 def describe_fields(step: UndoStep, latest: JsonObject, fields: Iterable[JsonObject]) -> list[str]:
     """Returns a line for each of the `fields` in which the step differs from the `latest` version."""
-    lines = []
+    lines: list[str] = []
     for field in fields:
         path = field["path"]
         if not isinstance(path[-1], str):  # A list has gained or lost this item.
