@@ -129,7 +129,7 @@ def test_advice_to_replace_a_pvc_names_who_can(monkeypatch):
     cluster.may = is_allowed_on_call
     assert cluster.undo("shop/data-0", yes=True) == 1
     advice, command = cluster.shown.splitlines()[-2:]
-    assert advice.endswith("ask a cluster administrator to run:")
+    assert advice.endswith("Ask a cluster administrator to run:")
     assert command.endswith("--replace")
 
 

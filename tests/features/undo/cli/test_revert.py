@@ -115,7 +115,10 @@ def test_excepted_object_is_left_and_a_wrong_exception_changes_nothing(shop):
 def test_selection_without_changes_suggests_those_that_have_some(shop):
     assert (shop.undo(), "no change by an agent" in shop.shown) == (0, True)
     shop.add_deleted_configmap()
-    assert (shop.undo(by="kyro"), "--by kiro -n shop (1)" in shop.shown) == (0, True)
+    assert shop.undo(by="kyro") == 0
+    assert "--by kiro (1)" in shop.shown
+    assert shop.undo(by="", since=shop.now()) == 0
+    assert "--by kiro -n shop (1)" in shop.shown
 
 
 def test_undo_reads_many_objects_in_many_namespaces(shop, monkeypatch):

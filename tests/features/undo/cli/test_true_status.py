@@ -195,7 +195,7 @@ class TestSecondRun:
         shop.delete(shop.create(build("ConfigMap", "settings")))
         assert shop.undo(by="kiro") == 0
         assert shop.undo(by=shop.username) == 0
-        assert shop.shown.endswith("(number of changes): --by kiro -n shop (1).\n")
+        assert shop.shown.endswith("(number of changes): --by kiro (1).\n")
 
     def test_recorded_link_to_an_owner_is_not_reverted(self, shop):
         owner = create(shop, "db", "Ledger")

@@ -146,7 +146,8 @@ def test_command_does_not_fail_over_what_was_restored_and_then_retired(shop):
 
 def test_misspelt_user_is_sent_to_the_list(shop):
     prune(shop, ["a"])
-    assert (shop.undo(by="argoo", since=NOW), shop.shown.split()[-1]) == (0, "undo")
+    assert shop.undo(by="argoo", since=NOW) == 0
+    assert "with their usernames, run: countersign undo\n" in shop.shown
 
 
 def list_plan(shop):

@@ -44,7 +44,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
 from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.live import get_object_or_empty, try_reading_live_objects
-from countersign.features.undo.cli.read.presence import Present, is_server_error
+from countersign.features.undo.cli.read.presence import Absent, Present, is_server_error
 from countersign.features.undo.history.entry import (
     CREATE,
     DELETE,
@@ -375,13 +375,20 @@ class Writer:
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
             is_gone = isinstance(error, KubectlError) and error.is_not_found
             is_unfinished = (owners and not get_owner_uids(written)) or is_created_paused(step)
-            if is_unfinished and is_gone:
+            if is_unfinished and self._was_deleted(step.place, written):
                 self.fail(step, StepCause.DELETED_AGAIN.of())
             elif is_unfinished:
                 self.fail(step, StepCause.UNFINISHED.of(str(error)))
             elif not is_gone:  # verify/steps.py reports an object that is gone again.
                 warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
                 self._terminal.print_line(style_yellow(warning), f" {error}")
+
+    def _was_deleted(self, place: ObjectLocation, written: JsonObject) -> bool:
+        """Whether a live read shows that the written object is gone. An error 404 does not."""
+        found = try_reading_live_objects(self._cluster, [place])[place]
+        if isinstance(found, Present):
+            return get_uid(found.document) != get_uid(written)
+        return isinstance(found, Absent)
 
 
 def overwrites(step: UndoStep) -> bool:
