@@ -32,10 +32,12 @@ class Rerun(Enum):
 
 # A wide selection also has deliberate replacements, such as another team's new disk.
 _IF_ACCIDENT: Final = "If its deletion or change was part of the accident"
-_REPLACE: Final = f"{_IF_ACCIDENT}, bring back the old version (the newer one is saved first):"
+_REPLACE: Final = (
+    f"{_IF_ACCIDENT}, run this to bring back the old version (the newer one is saved first):"
+)
 _TRY_NEWER_PASSWORD: Final = (
     "The newer password may be the working one, so try it first. "  # noqa: S105  # It is a message.
-    "Only if it fails, bring back the old one (the newer one is saved first):"
+    "Only if it fails, run this to bring back the old one (the newer one is saved first):"
 )
 _AS_ADMINISTRATOR: Final = "Ask a cluster administrator to run:"
 ALLOW_ONE: Final = "--allow 'KIND NAMESPACE/NAME'"

@@ -42,15 +42,20 @@ def find_unrecorded_namespace(
             "", FindingCause.NOT_IN_HISTORY, description, is_failure=not error.is_forbidden
         )
         return
-    fact = f"Countersign does not record every deletion in {where}"
+    consequence = "so what people or pipelines deleted there may have no copy"
     if has_all:
-        fact = "Warning: most deletions in kube-system are not recorded"
+        description = "Warning: most deletions in kube-system are not recorded, and so not undone."
     elif has_some:
-        fact = "Warning: in some namespaces, such as kube-system, most deletions are not recorded"
+        description = (
+            "Warning: in some namespaces, such as kube-system, "
+            f"Countersign does not record every deletion, {consequence}."
+        )
+    else:
+        description = f"Countersign does not record every deletion in {where}, {consequence}."
     yield UndoFinding(
         "",
         FindingCause.NOT_IN_HISTORY,
-        f"{fact}, so what people or pipelines deleted there may have no copy.",
+        description,
         f"Compare what is there with your own manifests or backups. See {MANUAL}operations/undo.md#record-every-deletion",
         is_failure=not has_some,
     )
