@@ -135,3 +135,17 @@ def test_warning_is_only_for_what_this_run_reverts_after_a_question(shop):
     assert ONLY_VALUES in shop.shown
     assert shop.undo() == 0
     assert ONLY_VALUES not in shop.shown
+
+
+def test_interrupted_run_warns_because_the_next_one_has_no_question(shop):
+    topic = change(shop, {"days": 30}, {"days": 1})
+    change(shop, {"replicas": 3}, {"replicas": 1}, "web", "Deployment")
+
+    def interrupt(_verb, written):
+        if written["kind"] == "Deployment" and shop.read(topic)["spec"] == {"days": 30}:
+            raise KeyboardInterrupt
+
+    shop.admit = interrupt
+    with pytest.raises(KeyboardInterrupt):
+        shop.undo(allow=["shop/orders"])
+    assert shop.shown.count(ONLY_VALUES) == 1

@@ -201,3 +201,18 @@ def test_run_that_finishes_an_interrupted_one_checks_its_secret(shop, operator):
     operator.answer = lambda: shop.update(secret, "", data=NEW)
     assert shop.undo(**PRUNE) == 1
     assert "a controller has changed its keys" in shop.shown
+
+
+def test_interrupted_pause_leaves_the_judgement_to_the_next_run(shop, operator):
+    secret = delete_with_owner(shop)
+
+    def overwrite_and_interrupt():
+        shop.update(secret, "", data=NEW)
+        raise KeyboardInterrupt
+
+    operator.answer = overwrite_and_interrupt
+    with pytest.raises(KeyboardInterrupt):
+        shop.undo(**PRUNE)
+    assert "This undo is not complete" in shop.shown
+    assert shop.undo(**PRUNE) == 1
+    assert "may be the working one, so try it first" in shop.shown

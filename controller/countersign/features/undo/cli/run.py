@@ -66,6 +66,7 @@ from countersign.features.undo.cli.verify.coverage import find_missed_deletions
 from countersign.features.undo.cli.verify.custom_resources import (
     find_data_left_to_controllers,
     list_warnings_of_steps,
+    warn_of_reverted_values,
 )
 from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
@@ -271,6 +272,9 @@ def _apply_and_verify(
         said = {step.place for step in plan.steps if step.action is UndoAction.CANNOT}
         unsaid = [step for place, step in failed.items() if place not in said]
         print_findings(terminal, list(explain_obstacles(unsaid, plan.names)))
+        # The next run finds these reverts done, and so would not warn.
+        begun = [step for step in plan.steps if step.place not in failed]
+        print_findings(terminal, list(warn_of_reverted_values(begun, plan.names)))
         if not isinstance(error, CountersignError):
             _warn(
                 terminal, "This undo is not complete. To continue it, run the same command again."
