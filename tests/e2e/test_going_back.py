@@ -3,7 +3,6 @@ that knows more fields than the cluster.
 """
 
 import io
-import shlex
 
 import pytest
 
@@ -117,9 +116,8 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         own.api.create(ENVIRONMENTS, environment("prod", "prod", "People", **newer))
         own.api.create(ENVIRONMENTS, environment("earlier", "earlier", "People"))
         notes = _life.run_helm_on_release(own, "alice", "upgrade", CHART, "--reuse-values").stdout
-        [line] = [shlex.split(each) for each in notes.splitlines() if "kubectl patch" in each]
-        assert "earlier" in line
-        assert "WAITING FOR HUMAN SIGNATURES" in own.kubectl("alice", *line[1:]).stderr
+        assert "Check that protection works after this upgrade" in notes
+        assert "kubectl patch" not in notes, "they advise weakening the environment `earlier`"
         own.api.patch(path("agentidentities", "kiro"), {"spec": {"shared": False}})
         _life.run_documented_commands(own, "alice", "docs/installation/earlier-builds.md")
         assert "shared" not in own.api.get(path("agentidentities", "kiro"))["spec"]

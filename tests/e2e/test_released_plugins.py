@@ -140,7 +140,10 @@ def dialect(release):
     script = NEW_DIALECT.write_as_an_agent.replace("retained_records", "dialog")
     if release != SIXTH:
         script = script.replace("fetch_username", "read_username")
-    return NEW_DIALECT._replace(write_as_an_agent=script)
+    dialect = NEW_DIALECT._replace(write_as_an_agent=script)
+    if release in EARLIER[: EARLIER.index("d65a1d59") + 1]:
+        return dialect
+    return dialect._replace(restored="An undo began at")
 
 
 @pytest.fixture(scope="module")
