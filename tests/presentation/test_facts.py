@@ -169,7 +169,7 @@ def test_review_of_a_namespace_says_when_custom_resources_were_listed_once_that_
     recent = make_namespace_deletion_listed(10)
     old = make_namespace_deletion_listed(11)
     assert SECRETS in read_facts(recent)["Deletes"]
-    note = f"{OPERATORS} Custom resources were listed 11 minutes ago, so newer ones are not shown."
+    note = f"{OPERATORS} They were listed 11 minutes ago."
     assert note in read_facts(old)["Deletes"]
     assert (note,) in describe_batch([recent, old], NOW).caveats
 

@@ -70,7 +70,7 @@ def describe_custom_resources(namespace_deletions: Iterable[RequestView], now: d
     listed_at = min((request.review.at or now for request in namespace_deletions), default=now)
     if now - listed_at <= _RECENT_LISTING:
         return warning
-    return f"{warning} Custom resources were listed {format_time_ago(listed_at, now)}, so newer ones are not shown."
+    return f"{warning} They were listed {format_time_ago(listed_at, now)}."
 
 
 def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
