@@ -128,4 +128,5 @@ def run(cluster, command, **options):
     except CountersignError as error:
         status = str(error)
     shown = re.sub(r"undo-[0-9a-f]{12}", "RUN", cluster.shown)
+    shown = re.sub(r"\b[0-9]+s ago", "SECONDS ago", shown)  # Each write advances the fake's clock.
     return status, [" ".join(line.split()) for line in shown.splitlines()]
