@@ -28,6 +28,7 @@ from tests.compatibility.values import collect_values
 from tests.controlplane.paths import ROOT
 from tests.docs import metrics
 from tests.support.objects import build_user_info
+from tests.support.proofs import sign_requests, submit
 from tests.support.replicas import WebhookScenario, get_change_request_name
 from tests.support.source import load_source
 
@@ -260,10 +261,13 @@ def _search_source(pattern: str) -> list[str]:
 
 def _list_decision_log_fields() -> list[str]:
     """Returns the fields that the webhook logs for an agent's denied, approved and allowed
-    deletion, and for a human's deletion in a trial.
+    deletion, for a signature over a list, and for a human's deletion in a trial.
     """
     story = WebhookScenario()
-    story.sign(get_change_request_name(story.delete()))
+    story.add_namespace("shop")
+    requests = [get_change_request_name(story.delete(name)) for name in ("payments", "shop")]
+    submit(story, sign_requests(story, requests)[1])
+    story.sign(requests[0])
     story.delete()
     story.add_environment("trial", protectFrom="People", mode="Audit")
     story.delete(by=build_user_info("alice@example.com"))

@@ -215,7 +215,7 @@ class Story:
 
     def show_decision_log(self) -> None:
         self.stage.say(
-            "Every decision is logged, a denial as “Refuse”. The log is a hash chain, which `verify` checks from record 0."
+            "Every decision is logged, a denial as “Refuse”. `verify` checks the log's hash chain, and Bob's signature in it."
         )
         if not self.plain:
             self.stage.say(
@@ -228,7 +228,8 @@ class Story:
         )
         for words in ("Refuse  Pending", "Allow   Submitted", "approved by bob"):
             expect(words in ran.text, f"the log was to say “{words}”")
-        self._expect_success(self.alice, "kubectl countersign log verify decisions.jsonl")
+        ran = self._expect_success(self.alice, "kubectl countersign log verify decisions.jsonl")
+        expect("bob: 1 signed with SHA256:" in ran.text, "the log was to have Bob's signature")
 
     # --- Helpers ---
 

@@ -16,6 +16,7 @@ from countersign.cache.shared_reads import SharedLiveReads
 from countersign.cache.views import CachedState, LiveReader, Watches
 from countersign.config.settings import Settings
 from countersign.decision.limits import PendingRequestLimits
+from countersign.decision_log.proofs.writer import ProofLog
 from countersign.decision_log.record import DecisionLog
 from countersign.kube.api import Api, Clock
 from countersign.kube.clock import ServerClock
@@ -77,7 +78,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         state=state,
         live=adapters.live,
         clock=clock,
-        log=log,
+        log=ProofLog(log),
         metrics=adapters.metrics,
         parsers=SchemaResourceParsers(),
         rejections=adapters.requests,

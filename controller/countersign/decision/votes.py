@@ -210,7 +210,7 @@ def verify_approval_signature(
             "The signature covers a list of change requests. Write the lines of that list into spec.statements.",
             signature=SignatureFault.WRONG_NAMESPACE,
         )
-    text = _build_signed_text(approval, statement)
+    text = build_signed_text(approval, statement)
     namespace = get_ssh_signature_namespace(
         approval.verdict, covers_several_requests=bool(approval.statements)
     )
@@ -237,7 +237,7 @@ def get_ssh_signature_namespace(verdict: ReviewerVerdict, *, covers_several_requ
     return for_list if covers_several_requests else for_one
 
 
-def _build_signed_text(approval: Approval, statement: bytes) -> bytes:
+def build_signed_text(approval: Approval, statement: bytes) -> bytes:
     """The text that the reviewer had to sign: the statement, or a list of statements' checksums.
 
     This request's line is added to the Approval's lines, which are then sorted and deduplicated. So

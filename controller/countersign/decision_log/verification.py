@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from countersign.decision_log.collector_formats import ExtractedRecord, extract_records
+from countersign.decision_log.proofs.audit import VoteCollector, may_mention_vote
 from countersign.kube.document import ExactNumber, Json, JsonObject, render_canonical_json
 
 _CHAIN_FIELDS_PATTERN: Final = re.compile(
@@ -80,6 +81,7 @@ class LogVerification:
     """The hash chains, keyed by REPLICA/PROCESS."""
     rejected: set[str] = field(default_factory=set)
     """Identifies the changed and forged records, so that their copies are recognized too."""
+    votes: VoteCollector = field(default_factory=VoteCollector)
 
     @property
     def records(self) -> int:
@@ -111,13 +113,18 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
     def verify_unmodified_line(line: str) -> bool:
         """If the line's own text has the hash that it states, add it to its chain and return True.
 
-        Such a line needs no parsing, since quotes in text from agents are escaped. After False,
+        Most such lines need no parsing, since quotes in text from agents are escaped. After False,
         `extract_records` parses the line, and `_check_record` checks it.
         """
         body, _, stated = line.rstrip("\r\n").rpartition(',"hash":"')
         link = _CHAIN_FIELDS_PATTERN.search(body)
         if not link or stated != _compute_sha256(body + "}") + '"}':
             return False
+        if may_mention_vote(line):
+            try:
+                result.votes.add_record(json.loads(line))
+            except (ValueError, RecursionError):
+                return False
         result.position += 1
         process = f"{link['replica']}/{link['process']}"
         add_error(_check_chain_link(result, process, int(link["seq"]), link["prev"], stated[:-2]))
@@ -126,6 +133,7 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
     for found in extract_records(log_entries, verify_unmodified_line):
         result.position += 1
         result.added.update(found.added)
+        result.votes.add_record(found.members)
         add_error(_check_record(found, result, changed))
     for name, chain in result.chains.items():
         result.faults |= _find_chain_gaps(name, chain, changed)
@@ -163,7 +171,9 @@ def _check_chain_link(
     verification: LogVerification, process: str, seq: int, previous_hash: str, stated_hash: str
 ) -> str:
     """Adds a record to its hash chain. Returns why it does not fit there, or "" if it does."""
-    chain = verification.chains.setdefault(process, HashChain())
+    if process not in verification.chains:
+        verification.chains[process] = HashChain()
+    chain = verification.chains[process]
     if known := chain.get_hash(seq):
         if known != stated_hash:
             return verification.reject_record(

@@ -211,6 +211,18 @@ def armor_passkey_signature(
         passkey.encode_passkey_signature(assertion, key.site),
     )
     blob = _MAGIC + _VERSION.to_bytes(4, "big") + b"".join(map(encode_string, fields))
+    return _encode_armor(blob)
+
+
+def normalize_armor(armored: str) -> str:
+    """The signature as `ssh-keygen` writes it, without the white space that only we accept.
+
+    `parse_signature` must have accepted it.
+    """
+    return _encode_armor(_decode_armor(armored))
+
+
+def _encode_armor(blob: bytes) -> str:
     return "\n".join([_BEGIN, *wrap_text(b64encode(blob).decode("ascii"), 70), _END, ""])
 
 

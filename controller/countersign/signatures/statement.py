@@ -15,6 +15,7 @@ from countersign.api.digests import hash_canonical_json
 from countersign.api.names import SIGNED_API_VERSION
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import Change, ChangeRequest, Target
+from countersign.kube.document import get_string, parse_json
 from countersign.kube.times import render_time
 
 _NAME_DIGEST_LENGTHS: Final = (8, 16, 32, 64)
@@ -112,6 +113,31 @@ def render_text_to_sign(request: ChangeRequest) -> str:
             for index, item in enumerate(value):
                 lines.append(f"{path}[{index}]: {_to_printable_json(item)}")
     return "\n".join(lines) + "\n"
+
+
+def parse_act_and_round(statement: str) -> tuple[Act, int]:
+    """Read from a statement what its change request's name is made of. Raises ValueError."""
+    fields = {}
+    for line in statement.splitlines()[1:]:
+        path, _, value = line.partition(": ")
+        fields[path] = parse_json(value)
+    if not isinstance(fields.get("round"), int):
+        raise ValueError("the statement has no round")  # noqa: TRY004  # The text is wrong, not its type.
+    act = Act(
+        cluster_uid=get_string(fields, "cluster.uid"),
+        operation=get_string(fields, "operation"),
+        target=Target(
+            group=get_string(fields, "target.group"),
+            version=get_string(fields, "target.version"),
+            resource=get_string(fields, "target.resource"),
+            namespace=get_string(fields, "target.namespace"),
+            name=get_string(fields, "target.name"),
+            uid=get_string(fields, "target.uid"),
+        ),
+        change=Change(old=get_string(fields, "change.old"), new=get_string(fields, "change.new")),
+        requester_key=get_string(fields, "requester.key"),
+    )
+    return act, fields["round"]
 
 
 def _iter_fields_to_sign(request: ChangeRequest) -> Iterator[tuple[str, object]]:

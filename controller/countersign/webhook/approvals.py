@@ -12,6 +12,7 @@ from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.scale_to_zero import check_target_unchanged
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.decision.votes import ApprovalRefused, compute_rejection_digest
+from countersign.decision_log.proofs.writer import build_proof
 from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError
 from countersign.webhook.admission import Admission
@@ -73,6 +74,8 @@ async def validate_approval(
     recent.add(name)
     answer = build_allow(request, snapshot, AllowVerdict(Reason.ACCEPTED))
     log_fields["reviewers"] = [vote.reviewer]
+    if change_request is not None and not request.dry_run:
+        log_fields["proof"] = build_proof(approval, change_request)
     return add_log_fields(answer, log_fields, {"reviewer": vote.reviewer})
 
 

@@ -150,8 +150,8 @@ def test_json_output_verifies_as_a_file(run, webhook, tmp_path):
 )
 def test_verify_names_a_killed_pod_and_passes(run, webhook, pods, words):
     status, out, _ = run("verify --stored", pods)
-    verified, _complete, *rest = out.splitlines()
-    assert status == 0
+    verified, _complete, *rest, _unproven, vote = out.splitlines()
+    assert (status, vote) == (0, "  bob: Approve delete-shop")
     assert verified.startswith("5 stored records of 1 process verified")
     assert [line[: len(words)] for line in rest] == ([words] if words else [])
 

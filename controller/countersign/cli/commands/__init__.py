@@ -18,6 +18,7 @@ Start with `list.py`, and then follow an approval from `approve.py` into `signin
 - `doctor.py` reads the cluster and runs the checks, most of which are in the other `doctor_*.py`
   files. Each check gives Findings (`doctor_setup.py`), which `doctor_output.py` prints.
 - `log.py` shows and verifies a decision log, which `log_stored.py` can fetch from the cluster.
-  `report.py` counts the changes in such a log, or in the cluster's change requests.
+  `log_votes.py` says which of its votes are signed. `report.py` counts the changes in such a log,
+  or in the cluster's change requests.
 - `completion_scripts.py` prints a script for the shell, which asks `completion.py` for suggestions.
 """

@@ -25,12 +25,14 @@ from countersign.cli.commands.log_stored import (
     fetch_stored_log,
     list_running_pods,
 )
+from countersign.cli.commands.log_votes import print_votes
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.decision_log.filters import RecordFilter
+from countersign.decision_log.proofs.audit import VoteAudit
 from countersign.decision_log.reader import (
     EARLIEST_TIME,
     format_record,
@@ -211,12 +213,13 @@ def _keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **
 def verify_command(arguments: Sequence[str]) -> int:
     """Verifies a decision log, and returns the exit status.
 
-    The status is 0 if the log is intact, and 1 if records were changed or are missing. It is 2 if
-    there was nothing to verify, or if the log or the witnesses could not be read.
+    The status is 0 if the log is intact, and 1 if records were changed or are missing, or a proof
+    is invalid. It is 2 if there was nothing to verify, or if the log or the witnesses could not be
+    read.
     """
     parser = _build_log_parser(
         "verify",
-        "Verify the hash chain of the decision log, to detect changed or missing records.",
+        "Verify the hash chain of the decision log, to detect changed or missing records, and the reviewers' signatures in it.",
     )
     parser.add_argument(
         "--rotated",
@@ -260,6 +263,9 @@ def _verify_stored_log(cluster: KubectlClient, witnesses: Sequence[Witness]) -> 
             1,
             f"Verification failed, because stored records were changed or deleted: {_pluralize(len(result.faults), 'error')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
+    audit = result.votes.check_proofs()
+    if audit.faults:
+        return _report_invalid_proofs(audit)
     terminal = Terminal()
     # `log.all` is the share of the stored log that gets every record (`Share.ALL`).
     terminal.print_line(
@@ -275,7 +281,17 @@ def _verify_stored_log(cluster: KubectlClient, witnesses: Sequence[Witness]) -> 
         terminal.print_line(
             f"{result.confirmed} of {len(witnesses)} witnesses (from --against) confirm a stored record. None contradicts one."
         )
+    print_votes(audit, terminal)
     return 0
+
+
+def _report_invalid_proofs(audit: VoteAudit) -> int:
+    _print_errors([sanitize_line(fault) for fault in audit.faults])
+    return print_and_return_status(
+        1,
+        f"Verification failed, because records do not match what reviewers signed: {_pluralize(len(audit.faults), 'error')}. "
+        "The hashes fit, so the log may have been rewritten. Compare it with another copy, and tell your security team.",
+    )
 
 
 def _read_witnesses(source: str | None, cluster: KubectlClient) -> list[Witness]:
@@ -388,6 +404,9 @@ def _print_log_verification_result(
             1,
             f"Verification failed: {len(contradicted)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
         )
+    audit = result.votes.check_proofs()
+    if audit.faults:
+        return _report_invalid_proofs(audit)
     terminal = Terminal()
     rotated = any(chain.first_seq for chain in result.chains.values())
     terminal.print_line(
@@ -422,6 +441,7 @@ def _print_log_verification_result(
         terminal.print_line(
             "This does not detect records removed from the end of the log. To check that too, add --against cluster."
         )
+    print_votes(audit, terminal)
     return 0
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from countersign.decision_log.proofs.audit import VoteCollector
 from countersign.decision_log.stored.reader import StoredLog
 from countersign.decision_log.verification import has_valid_hash
 from countersign.decision_log.witnesses import Witness
@@ -15,6 +16,7 @@ class StoredLogVerification:
     records: int = 0
     confirmed: int = 0
     """How many witnesses name a stored record with its hash."""
+    votes: VoteCollector = field(default_factory=VoteCollector)
 
 
 def verify_stored_log(log: StoredLog, witnesses: Iterable[Witness]) -> StoredLogVerification:
@@ -32,6 +34,7 @@ def verify_stored_log(log: StoredLog, witnesses: Iterable[Witness]) -> StoredLog
         if record is None:
             result.faults.append(f"A record was changed. It begins with {line[:60]}")
             continue
+        result.votes.add_record(record)
         chain = f"{record.get('replica')}/{record.get('process')}"
         for stated in witnessed.pop((chain, record["seq"]), ()):
             if stated == record["hash"]:

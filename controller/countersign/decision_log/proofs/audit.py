@@ -1,0 +1,108 @@
+"""Finds out which votes in a log are signed.
+
+Records come in any order, and a list's lines may be in any of them. So `VoteCollector` first reads
+the whole log, and then checks the proofs.
+"""
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from countersign.api.outcomes import COUNTED, ReviewerVerdict
+from countersign.decision.response import Reason
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+
+
+class LoggedVote(NamedTuple):
+    """One reviewer's verdict on one change request, however many records mention it."""
+
+    request: str
+    reviewer: str
+    verdict: str
+
+    def __str__(self) -> str:
+        return f"{self.reviewer}: {self.verdict} {self.request}"
+
+
+@dataclass(slots=True)
+class VoteAudit:
+    keys_by_vote: dict[LoggedVote, tuple[str, ...]]
+    """The fingerprints of the keys that signed each vote. An unproven vote has none."""
+    faults: list[str] = field(default_factory=list)
+
+
+def may_mention_vote(line: str) -> bool:
+    """Whether `VoteCollector` may need this record. It saves parsing nearly all lines."""
+    return (
+        '"verdict"' in line
+        or '"Approved"' in line
+        or '"Confirmed"' in line
+        or "\\u00" in line  # A forger could spell those words with JSON's escapes.
+    )
+
+
+class VoteCollector:
+    def __init__(self) -> None:
+        self._proofs: dict[LoggedVote, list[JsonObject]] = {}
+        self._lists: defaultdict[str, set[str]] = defaultdict(set)  # lines, by the list's SHA-256
+        self._deleted_uids: defaultdict[str, set[str]] = defaultdict(set)  # by change request
+
+    def add_record(self, record: JsonObject) -> None:
+        reason = record.get("reason")
+        if reason in (Reason.APPROVED, Reason.CONFIRMED):
+            self._add_allowed_change(record)
+        elif reason in (Reason.ACCEPTED, COUNTED) and "verdict" in record:
+            self._add_approval(record)
+
+    def _add_approval(self, record: JsonObject) -> None:
+        if record.get("dryRun"):
+            return
+        reviewer = ", ".join(map(str, get_list(record, "reviewers")))  # There is only one.
+        vote = LoggedVote(get_string(record, "changeRequest"), reviewer, str(record["verdict"]))
+        proofs = self._proofs.setdefault(vote, [])
+        proof = get_mapping(record, "proof")
+        if "statement" in proof or "signature" in proof:
+            proofs.append(proof)
+            lines = get_list(proof, "list", "lines")
+            self._lists[get_string(proof, "list", "sha256")].update(map(str, lines))
+
+    def _add_allowed_change(self, record: JsonObject) -> None:
+        """Notes the votes that the record claims, so that an invented one shows as unproven."""
+        request = get_string(record, "changeRequest")
+        reviewers = get_list(record, "reviewers")
+        for reviewer in reviewers:
+            verdict = ReviewerVerdict.APPROVE
+            if record["reason"] == Reason.CONFIRMED and reviewer == reviewers[-1]:
+                verdict = ReviewerVerdict.CONFIRM  # The requester is named after any approvers.
+            self._proofs.setdefault(LoggedVote(request, str(reviewer), verdict), [])
+        if record.get("operation") == "DELETE":
+            self._deleted_uids[request].add(get_string(record, "target", "uid"))
+
+    def check_proofs(self) -> VoteAudit:
+        audit = VoteAudit(dict.fromkeys(self._proofs, ()))
+        for vote, proofs in self._proofs.items():
+            if proofs:
+                self._check_vote(vote, audit)
+        return audit
+
+    def _check_vote(self, vote: LoggedVote, audit: VoteAudit) -> None:
+        from countersign.decision_log.proofs.checks import InvalidProofError, check_proof  # noqa: PLC0415  # A log without proofs need not wait for `cryptography` to load.
+
+        keys = set()
+        for proof in self._proofs[vote]:
+            try:
+                act = check_proof(proof, vote.request, vote.verdict, self._lists)
+            except InvalidProofError as error:
+                audit.faults.append(f"The proof of `{vote}` is invalid: {error}.")
+                return
+            if act is None:
+                continue
+            # Other targets may differ: an approval can cover more than it names.
+            deleted_uids = self._deleted_uids[vote.request]
+            if act.operation == "DELETE" and not deleted_uids <= {act.target.uid}:
+                audit.faults.append(
+                    f"The proof of `{vote}` is for another object than the one that was deleted."
+                )
+                return
+            keys.add(proof["key"])
+        audit.keys_by_vote[vote] = tuple(keys)

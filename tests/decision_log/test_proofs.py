@@ -1,0 +1,303 @@
+"""The webhook logs reviewers' signatures, and `log verify` checks them."""
+
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from countersign.__main__ import main
+from countersign.api.types import Change, Target
+from countersign.decision.passkeys import WebUiConfig
+from countersign.decision_log.proofs.writer import build_proof
+from countersign.signatures.ssh_key import parse_public_key
+from tests.docs.pages import load_page
+from tests.support.authenticator import SoftwareAuthenticator
+from tests.support.objects import (
+    build_approval,
+    build_change_request,
+    build_user_info,
+    get_software_key,
+)
+from tests.support.proofs import (
+    FORMS,
+    log_again,
+    read_records,
+    sign_requests,
+    submit,
+    verify_with_new_hashes,
+)
+from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
+from tests.support.stored_log import LoggingProcess, open_stored_log
+from tests.webhook._workloads import build_scale_request, create_object
+
+BOBS_KEY = parse_public_key(get_software_key("bob").public_key).fingerprint
+WEB_UI = WebUiConfig("countersign.example.com", "page", timedelta(days=90))
+PAGE = load_page("docs/operations/prove-an-approval.md")
+
+
+@pytest.fixture
+def story():
+    story = WebhookScenario()
+    story.main.state._store._web_ui = WEB_UI  # Passkeys count only for its host.
+    return story
+
+
+@pytest.fixture(params=FORMS)
+def verify(request, tmp_path):
+    return lambda records: verify_with_new_hashes(records, request.param, tmp_path)
+
+
+def request_deletions(story, count):
+    """Opens change requests for PVCs with the longest names, in a namespace with the longest."""
+    namespace = "n" * 63
+    story.add_namespace(namespace)
+    opener = story.add_replica(max_open_requests=200)
+    names = []
+    for number in range(count):
+        name = hashlib.shake_128(bytes([number])).hexdigest(127)[:253]
+        story.world.create("persistentvolumeclaims", name, namespace=namespace, spec={})
+        deletion = story.world.build_deletion_request(
+            KIRO_USER, "persistentvolumeclaims", name, namespace=namespace
+        )
+        names.append(get_change_request_name(opener.ask(deletion)))
+    return names
+
+
+def submit_all(story, specs):
+    for spec in specs:
+        answer = submit(story, spec)
+        assert answer.allowed, answer.message
+    return read_records(story.main)[-len(specs) :]
+
+
+def approve_and_delete(story):
+    """Returns the records of the Approval and of the deletion."""
+    story.sign(get_change_request_name(story.delete()))
+    assert story.delete().allowed
+    return read_records(story.main)[-2:]
+
+
+def list_logged_lines(records):
+    return [line for each in records if "proof" in each for line in each["proof"]["list"]["lines"]]
+
+
+# --- The record
+
+
+def test_record_of_an_approval_has_the_statement_the_signature_and_the_key(story):
+    vote, deletion = approve_and_delete(story)
+    [request] = story.world.list_objects("changerequests")
+    [approval] = story.world.list_objects("approvals")
+    assert vote["proof"] == {
+        "statement": request["spec"]["statement"],
+        "signature": approval["spec"]["signature"],
+        "key": BOBS_KEY,
+    }
+    assert "proof" not in deletion
+
+
+def test_dry_runs_and_denied_approvals_have_no_proof_and_are_no_votes(story, verify):
+    request = get_change_request_name(story.delete())
+    assert story.sign(request, dry_run=True).allowed
+    assert not story.sign(request, "alice").allowed
+    records = read_records(story.main)
+    assert not any("proof" in record for record in records)
+    assert "votes" not in verify(records)[1]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"operation": "UPDATE"},
+        {"operation": "CREATE", "target": Target("", "v1", "pods/exec", "web", "payments")},
+        {"change": Change("sha256:1", "sha256:2", ('metadata.labels.ttl: absent -> "1s"',))},
+        {"target": Target("kube-countersign.dev", "v1alpha1", "reviewers", "carol")},
+    ],
+    ids=["update", "access", "deletion by another tool", "deletion of our own kind"],
+)
+def test_statement_that_can_quote_contents_is_not_logged(fields):
+    request = build_change_request(**fields)
+    assert build_proof(build_approval(request, "bob"), request).fields == {"key": BOBS_KEY}
+
+
+def test_white_space_in_a_signature_cannot_push_its_proof_out(story):
+    [spec] = sign_requests(story, request_deletions(story, 1))
+    padded = spec["signature"].replace("\n", "\r\n" + " " * 2600)
+    [record] = submit_all(story, [{**spec, "signature": padded}])
+    assert record["proof"]["signature"] == spec["signature"]
+
+
+def test_proof_is_left_out_rather_than_make_a_line_too_long(story):
+    [spec] = sign_requests(story, request_deletions(story, 1))
+    for length in range(1900, 2450, 10):  # Each of these characters takes six in the log.
+        extra = {"authentication.kubernetes.io/pod-name": ("é" * length,)}
+        assert submit(story, spec, creator=build_user_info("bob@example.com", **extra)).allowed
+    lengths = [len(line) for line in story.main.log.lines if '"proof"' in line]
+    assert 15_000 < max(lengths) <= 16_000
+    assert "proof" not in read_records(story.main)[-1]
+
+
+def test_two_replicas_log_and_store_a_list_of_100_long_names_once_each(story, tmp_path):
+    specs = sign_requests(story, request_deletions(story, 100))
+    replicas = [story.main, story.add_replica()]
+    for number, spec in enumerate(specs):
+        for _ in range(2):  # The API server may ask twice.
+            assert submit(story, spec, at=replicas[number % 2]).allowed
+    for letter, replica in zip("ab", replicas, strict=True):
+        assert list_logged_lines(read_records(replica)) == sorted(specs[0]["statements"])
+        process = LoggingProcess(story.world, letter * 253, letter * 16, size_mib=16)
+        log_again(process, read_records(replica))
+        assert 15_000 < max(map(len, process.lines)) <= 16_000
+    stored = open_stored_log(story.world)
+    assert len(list(stored.all.read_lines())) == len(read_records(*replicas))
+    reserved = [json.loads(line) for line in stored.reserved.read_lines()]
+    for form in FORMS:
+        status, output = verify_with_new_hashes(reserved[::-1], form, tmp_path)
+        assert (status, "Signed votes: 100 of 100." in output) == (0, True), output
+
+
+def test_lines_of_a_record_that_was_not_written_go_into_the_next(story):
+    specs = sign_requests(story, request_deletions(story, 2))
+    story.main.log.broken = True
+    assert not submit(story, specs[0]).allowed
+    story.main.log.broken = False
+    assert len(list_logged_lines(submit_all(story, specs[:1]))) == 2
+
+
+# --- log verify
+
+
+def test_each_request_reviewer_and_verdict_counts_once(story, verify):
+    vote, deletion = approve_and_delete(story)
+    counted = {key: vote[key] for key in ("changeRequest", "reviewers", "verdict")}
+    assert story.sign(vote["changeRequest"], verdict="Reject").allowed
+    rejection = read_records(story.main)[-1]
+    status, output = verify([vote, vote, {**counted, "reason": "Counted"}, deletion, rejection])
+    assert status == 0
+    assert output.splitlines()[-2:] == [
+        "Signed votes: 2 of 2. Check that these keys are the reviewers' own:",
+        f"  bob: 2 signed with {BOBS_KEY}",
+    ]
+
+
+def test_confirmation_beside_an_approval_is_signed(story, verify):
+    key = SoftwareAuthenticator()
+    story.add_reviewer("dave", confirmingKeys=[{"name": "token", "publicKey": key.public_key}])
+    people = {"protectFrom": "People", "peopleConfirm": True, "approvals": {"required": 2}}
+    story.update_spec("protectedenvironments", "default", **people)
+    dave = build_user_info("dave@example.com")
+    request = get_change_request_name(story.delete(by=dave))
+    assert story.sign(request).allowed
+    assert story.sign(request, "dave", verdict="Confirm", key=key).allowed
+    assert story.delete(by=dave).reason == "Confirmed"
+    records = read_records(story.main)
+    assert "Signed votes: 2 of 2." in verify(records)[1]
+    records[-1]["target"]["uid"] = "another"
+    assert verify(records)[0] == 1
+
+
+def test_vote_with_only_a_key_is_unproven(story, verify):
+    create_object(story, "deployments", by=None, spec={"replicas": 3})
+    request = get_change_request_name(story.main.ask(build_scale_request(story, "deployments", 0)))
+    assert story.sign(request).allowed
+    status, output = verify(read_records(story.main))
+    assert (status, output.splitlines()[-1]) == (0, f"  bob: Approve {request}")
+    assert BOBS_KEY not in output
+
+
+def test_votes_without_their_list_are_unproven_and_twenty_are_named(story, verify):
+    records = submit_all(story, sign_requests(story, request_deletions(story, 23)))
+    status, output = verify(records[1:])
+    assert (status, output.count("bob: Approve")) == (0, 20)
+    assert "Unproven votes: 22 of 22." in output
+    assert output.endswith("  and 2 more\n")
+
+
+def test_reviewer_who_was_written_into_a_deletion_is_unproven_and_stays_on_one_line(story, verify):
+    vote, deletion = approve_and_delete(story)
+    status, output = verify([vote, {**deletion, "reviewers": ["bob", "carol\nSigned"]}])
+    assert status == 0
+    assert output.splitlines()[-1].startswith("  carol\N{REPLACEMENT CHARACTER}Signed: Approve ")
+
+
+@pytest.mark.parametrize(
+    ("fields", "status"),
+    [({}, 1), ({"operation": "UPDATE"}, 0), ({"reason": "CoveredByNamespace"}, 0)],
+)
+def test_only_an_approved_deletion_must_have_the_signed_uid(story, verify, fields, status):
+    vote, deletion = approve_and_delete(story)
+    assert verify([{**deletion, "target": {"uid": "another"}, **fields}, vote])[0] == status
+
+
+@pytest.mark.parametrize("field", ["statement", "signature", "key", "list"])
+def test_proof_with_an_odd_value_fails_beside_an_intact_copy(story, verify, field):
+    vote, _ = approve_and_delete(story)
+    for value in (None, 1, [], {}, "", "\ud800", "x\nround: []", "x\nround: " + "[" * 5000):
+        status, output = verify([vote, {**vote, "proof": {**vote["proof"], field: value}}])
+        assert (status, " is invalid: " in output) == (1, True), output
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "fault"),
+    [
+        ("required: 1", "required: 2", "its statement is not in the signed list"),
+        ('"lines": [', '"lines": ["more", ', "its list has the wrong number of lines"),
+        ('"count": 2', '"count": []', "its list has the wrong number of lines"),
+        ('"count": 2, "lines": [', '"count": 3, "lines": ["é", ', "does not match the text"),
+        ('"Approve"', '"Reject"', "was not made for reject-list@"),
+    ],
+)
+def test_changed_proof_of_a_list_fails(story, verify, old, new, fault):
+    first, _ = submit_all(story, sign_requests(story, request_deletions(story, 2)))
+    status, output = verify([json.loads(json.dumps(first).replace(old, new))])
+    assert (status, fault in output) == (1, True), output
+
+
+@pytest.mark.parametrize("spelling", ['"reason": "Approved"', r'"reason":"\u0041pproved"'])
+def test_raw_line_cannot_hide_a_deletion_by_its_spelling(story, tmp_path, capsys, spelling):
+    _, deletion = approve_and_delete(story)
+    *lines, last = story.main.log.lines
+    body = last.rpartition(',"hash"')[0].replace('"reason":"Approved"', spelling)
+    body = body.replace(deletion["target"]["uid"], "another")
+    digest = hashlib.sha256(f"{body}}}".encode()).hexdigest()
+    (tmp_path / "log").write_text("\n".join([*lines, f'{body},"hash":"{digest}"}}']))
+    assert main(["log", "verify", str(tmp_path / "log")]) == 1
+    assert "is for another object" in capsys.readouterr().err
+
+
+# --- The manual
+
+
+@pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
+@pytest.mark.parametrize(("count", "passkey"), [(1, False), (1, True), (2, True), (70, False)])
+def test_manual_proves_an_approval_for_its_key_and_text_alone(story, tmp_path, count, passkey):
+    key = SoftwareAuthenticator("ecdsa", WEB_UI.host) if passkey else get_software_key("bob")
+    story.update_spec("reviewers", "bob", keys=[{"name": "main", "publicKey": key.public_key}])
+    names = request_deletions(story, count)
+    submit_all(story, sign_requests(story, names, sign=key.sign_in_browser if passkey else None))
+    log = "\n".join(["a line from stderr", *story.main.log.lines, ""])
+    variables, extract, single, listed = PAGE.section("Without Countersign").blocks("sh")
+    recipe = variables.text.replace("delete-namespace-payments-3f9a1c2e", names[-1])
+    recipe += extract.text + (single if count == 1 else listed).text
+
+    def run(script, log, key):
+        (tmp_path / "decisions.log").write_text(log)
+        (tmp_path / "bob.pub").write_text(f"{key.public_key}\n")
+        env = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+        return subprocess.run(
+            ["sh", "-c", script], cwd=tmp_path, env=env, capture_output=True, text=True, check=False
+        )
+
+    ran = run(recipe, log, key)
+    assert (ran.returncode, '.dev" signature for bob' in ran.stdout) == (0, True), ran.stderr
+    assert run(recipe, log, get_software_key("carol")).returncode
+    assert run(recipe, log.replace("required: 1", "required: 2"), key).returncode
+    command = PAGE.blocks("sh")[0].text
+    output = run(f'kubectl() {{ "$@"; }}; {command}', log, key).stdout
+    assert f"bob: {count} signed with {parse_public_key(key.public_key).fingerprint}" in output
