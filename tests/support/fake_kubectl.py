@@ -128,6 +128,11 @@ class FakeKubectl:
     def share_login(self) -> nullcontext[None]:
         return nullcontext()
 
+    share_slow_login = share_login
+
+    def read_through_proxy(self, *_request: object) -> None:
+        """No proxy runs."""
+
     def without_stdin(self) -> "FakeKubectl":
         return self
 

@@ -15,13 +15,14 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import cached_property, partial
 from http import HTTPStatus
 from threading import BoundedSemaphore, Lock, Thread
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
-from urllib.parse import parse_qs, unquote
+from urllib.parse import parse_qs, unquote, urlencode
 
+from countersign.api.names import API_ROOT, GROUP
 from countersign.cli.interrupts import on_interrupt
 from countersign.cli.kubectl_process import run_process
 from countersign.cli.kubectl_text import parse_error_text
@@ -115,6 +116,16 @@ class KubectlClient(Hashable, Protocol):
         `kubectl --raw`, no field is added to or removed from the document or the answer.
         """
 
+    def share_slow_login(self) -> AbstractContextManager[None]:
+        """In this block, a proxy runs if each kubectl process would start a login program."""
+
+    def read_through_proxy(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+        """Like `send_raw_request`, but returns None if the caller should run kubectl instead.
+
+        It should if no proxy runs. It also should after "not found" or "forbidden", because only
+        kubectl's discovery can tell whether the kind is installed at all.
+        """
+
     def run_text(self, *arguments: str) -> str:
         """What `kubectl ARGUMENTS` prints."""
 
@@ -206,6 +217,22 @@ class Kubectl:
             if self._proxy:
                 self._proxy.close()
                 self._proxy = None
+
+    def share_slow_login(self) -> AbstractContextManager[None]:
+        # A script around kubectl may prompt, and nobody would see that while the proxy starts.
+        if self._has_exec_plugin() and not _is_script(self.build_command_line()[0]):
+            return self.share_login()
+        return nullcontext()
+
+    def read_through_proxy(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
+        if self._proxy is None:
+            return None
+        try:
+            return self.send_raw_request(verb, path, document)
+        except KubectlError as error:
+            if error.is_not_found or error.is_forbidden:
+                return None
+            raise
 
     def _start_proxy(self) -> "KubectlProxy | None":
         from countersign.cli.kubectl_proxy import KubectlProxy, ProxyUnavailableError  # noqa: PLC0415  # Imported lazily for a fast start
@@ -480,10 +507,14 @@ def disable_kuberc(environment: Mapping[str, str]) -> Mapping[str, str]:
     )
 
 
-def _read_bytes_or_empty(file: str) -> bytes:
+def _is_script(program: str) -> bool:
+    return _read_bytes_or_empty(program, size=2) == b"#!"
+
+
+def _read_bytes_or_empty(file: str, size: int = -1) -> bytes:
     try:
         with open(file, "rb") as stream:  # noqa: PTH123  # avoids pathlib, which takes 10 ms to import
-            return stream.read()
+            return stream.read(size)
     except OSError:
         return b""
 
@@ -514,7 +545,23 @@ def detect_raw_path_prefix(cluster: KubectlClient) -> str:
 
 def fetch_username(cluster: KubectlClient) -> str:
     """Return the caller's username as the API server sees it. Raises KubectlError."""
-    return get_string(cluster.run_json("auth", "whoami"), "status", "userInfo", "username")
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
+    path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
+    answer = cluster.read_through_proxy("create", path, review)
+    return get_string(
+        answer or cluster.run_json("auth", "whoami"), "status", "userInfo", "username"
+    )
+
+
+def list_countersign_objects(
+    cluster: KubectlClient, plural: str, field_selector: str = ""
+) -> Sequence[Any]:
+    """List one of our own kinds, through the proxy if one runs. Raises KubectlError."""
+    query = urlencode({"fieldSelector": field_selector})
+    if answer := cluster.read_through_proxy("get", f"{API_ROOT}/{plural}?{query}"):
+        return get_list(answer, "items")
+    flags = [f"--field-selector={field_selector}"] if field_selector else []
+    return list_objects(cluster, f"{plural}.{GROUP}", *flags)
 
 
 def list_objects(cluster: KubectlClient, resource: str, *flags: str) -> Sequence[Any]:

@@ -5,10 +5,10 @@ from shlex import quote
 from typing import Final, TypeVar
 
 from countersign.api.names import GROUP
-from countersign.cli.kubectl import KubectlClient, list_objects
+from countersign.cli.kubectl import KubectlClient, list_countersign_objects
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import NoTerminalError, print_error
-from countersign.kube.document import JsonObject, get_list, get_name
+from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
 from countersign.presentation.change_requests import drop_superseded_requests
 from countersign.presentation.request_view import (
@@ -19,11 +19,8 @@ from countersign.presentation.request_view import (
 
 CHANGE_REQUESTS: Final = f"changerequests.{GROUP}"
 REVIEWERS: Final = f"reviewers.{GROUP}"
-GET_OPEN_REQUESTS: Final = (
-    "get",
-    CHANGE_REQUESTS,
-    "--field-selector=status.outcome!=Executed,status.outcome!=Expired,status.outcome!=Rejected",
-)
+_IS_OPEN: Final = "status.outcome!=Executed,status.outcome!=Expired,status.outcome!=Rejected"
+GET_OPEN_REQUESTS: Final = ("get", CHANGE_REQUESTS, f"--field-selector={_IS_OPEN}")
 """The kubectl arguments that list the change requests which can still be approved or used."""
 
 
@@ -32,6 +29,10 @@ _Acted = TypeVar("_Acted")
 
 class NoKeyError(CountersignError):
     """None of the reviewer's registered keys is on this machine, so no request can be signed."""
+
+
+def fetch_open_requests(cluster: KubectlClient) -> Sequence[JsonObject]:
+    return list_countersign_objects(cluster, "changerequests", _IS_OPEN)
 
 
 def find_change_requests(
@@ -44,7 +45,7 @@ def find_change_requests(
 
     Raises KubectlError.
     """
-    open_ones = get_list(cluster.run_json(*GET_OPEN_REQUESTS), "items")
+    open_ones = fetch_open_requests(cluster)
     by_name = {get_name(each): each for each in open_ones}
     latest = {
         each.act: by_name[each.name]
@@ -66,7 +67,7 @@ def find_change_requests(
             }.values()
         )
         if not matching:
-            every = every or list_objects(cluster, CHANGE_REQUESTS)
+            every = every or list_countersign_objects(cluster, "changerequests")
             matching = list(_match_requests_by_name(name, every))
         if not matching:
             yield CountersignError(

@@ -19,8 +19,13 @@ from countersign.cli.commands.signing import (
     format_registered_keys,
     get_keys_for_verdict,
 )
-from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects, run_concurrently
-from countersign.cli.request_names import REVIEWERS, NoKeyError, find_change_requests
+from countersign.cli.kubectl import (
+    KubectlClient,
+    fetch_username,
+    list_countersign_objects,
+    run_concurrently,
+)
+from countersign.cli.request_names import NoKeyError, find_change_requests
 from countersign.cli.ssh import (
     LocalSshKey,
     LocalSshKeys,
@@ -106,13 +111,14 @@ def sign_change_requests(
 
     `timeout_seconds` is how long to wait until the operator has counted the signature.
     """
-    requests, username, reviewers, own, _ = run_concurrently(
-        lambda: list(find_change_requests(cluster, names)),
-        lambda: fetch_username(cluster),
-        lambda: list_objects(cluster, REVIEWERS),
-        lambda: LocalSshKeys([load_local_key(key)]) if key else find_local_keys(),
-        _preload_parser_modules,
-    )
+    with cluster.share_slow_login():
+        requests, username, reviewers, own, _ = run_concurrently(
+            lambda: list(find_change_requests(cluster, names)),
+            lambda: fetch_username(cluster),
+            lambda: list_countersign_objects(cluster, "reviewers"),
+            lambda: LocalSshKeys([load_local_key(key)]) if key else find_local_keys(),
+            _preload_parser_modules,
+        )
     reviewer = find_reviewer(username, reviewers)
     if not reviewer:
         raise CountersignError(

@@ -10,18 +10,23 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, run_concurrently
+from countersign.cli.kubectl import (
+    KubectlClient,
+    KubectlError,
+    fetch_username,
+    list_countersign_objects,
+    run_concurrently,
+)
 from countersign.cli.layout import print_table, print_text, print_truncated
 from countersign.cli.open_access import print_open_access
 from countersign.cli.request_names import (
     CHANGE_REQUESTS,
-    GET_OPEN_REQUESTS,
-    REVIEWERS,
+    fetch_open_requests,
     format_review_command,
 )
 from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import get_list, get_name, get_string
+from countersign.kube.document import get_name, get_string
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import group_into_batches
 from countersign.presentation.change_requests import drop_superseded_requests, find_reviewer
@@ -91,9 +96,10 @@ def list_command(arguments: Sequence[str]) -> int:
     if options.output:
         write_utf8_output(cluster.run_text(*_GET_PENDING, "-o", options.output))
         return 0
-    requests, me = run_concurrently(
-        lambda: _list_open_requests(cluster), lambda: _find_current_user_reviewer_name(cluster)
-    )
+    with cluster.share_slow_login():
+        requests, me = run_concurrently(
+            lambda: _list_open_requests(cluster), lambda: _find_current_user_reviewer_name(cluster)
+        )
     while True:
         if options.watch:
             terminal.clear_screen()
@@ -109,7 +115,7 @@ def _list_open_requests(cluster: KubectlClient) -> Sequence[RequestView]:
     """Returns those whose status says that they are pending or approved."""
     return [
         parse_change_request_view(document)
-        for document in get_list(cluster.run_json(*GET_OPEN_REQUESTS), "items")
+        for document in fetch_open_requests(cluster)
         if get_string(document, "status", "outcome")
     ]
 
@@ -140,13 +146,13 @@ def _find_current_user_reviewer_name(cluster: KubectlClient) -> str:
     """
     try:
         username, reviewers = run_concurrently(
-            lambda: fetch_username(cluster), lambda: cluster.run_json("get", REVIEWERS)
+            lambda: fetch_username(cluster), lambda: list_countersign_objects(cluster, "reviewers")
         )
     except KubectlError as error:
         if error.is_forbidden:
             return ""
         raise
-    return get_name(find_reviewer(username, get_list(reviewers, "items")))
+    return get_name(find_reviewer(username, reviewers))
 
 
 def print_pending_requests(

@@ -9,14 +9,10 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient, list_objects
+from countersign.cli.kubectl import KubectlClient, list_countersign_objects
 from countersign.cli.layout import print_labelled_values, print_text
 from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.request_names import (
-    CHANGE_REQUESTS,
-    find_change_requests,
-    process_each_request,
-)
+from countersign.cli.request_names import find_change_requests, process_each_request
 from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
@@ -74,15 +70,17 @@ def show_change_requests(
         request = parse_change_request_view(document)
         # Usernames from AWS and LDAP contain characters that are special in selectors.
         username = re.sub(r"[\\,=]", r"\\\g<0>", request.requester.username)
-        selector = f"--field-selector=spec.requester.username={username}"
-        others = map(parse_change_request_view, list_objects(cluster, CHANGE_REQUESTS, selector))
+        selector = f"spec.requester.username={username}"
+        by_requester = list_countersign_objects(cluster, "changerequests", selector)
+        others = map(parse_change_request_view, by_requester)
         print_request(
             request, terminal, now, [each.state for each in others if each.name != request.name]
         )
         terminal.print_line(f"\n{request.statement}")
         return 0
 
-    return process_each_request(find_change_requests(cluster, names), show_one_request)
+    with cluster.share_slow_login():
+        return process_each_request(find_change_requests(cluster, names), show_one_request)
 
 
 def print_request(
