@@ -13,6 +13,8 @@ Start with `_reconcile_request` in `reconciler.py`, which takes one request thro
    whether the target is in use, and to `labels.py`, which describes what agents did to its labels.
 5. `status.py` builds the status, and the reconciler writes it.
 
+`batches.py` says which requests take these steps at the same time.
+
 The same reconciler later deletes an ended request with its Approvals. `orphans.py` is a separate
 reconciler, which deletes Approvals that name no request.
 """

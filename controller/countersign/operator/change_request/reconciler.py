@@ -44,6 +44,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
 from countersign.kube.document import Json, JsonObject, get_name, get_uid
 from countersign.kube.errors import CannotDecideError, CountersignError
+from countersign.operator.change_request.batches import split_into_batches
 from countersign.operator.change_request.ended_access import describe_ended_access
 from countersign.operator.change_request.history_condition import (
     build_history_writable_conditions,
@@ -226,18 +227,18 @@ class ChangeRequestReconciler:
         last_error: CountersignError | None = None
         is_out_of_time = False
         began = self._clock.monotonic()
-        for request, inputs in await self._list_requests_due_for_reconcile(snapshot, now):
-            name = request.meta.name
+        due = await self._list_requests_due_for_reconcile(snapshot, now)
+        for batch in split_into_batches(due, self._is_analysed):
             if self._clock.monotonic() - began > _TIME_BUDGET:
                 is_out_of_time = True
                 break
-            try:
-                next_check = await self._reconcile_request(request, snapshot, now)
-            except CountersignError as error:
-                _log.warning("the change request %s: %s", name, error)
-                next_check = now + _POLL_INTERVAL_APPROVED
-                last_error = error
-            self._requeues[name] = _Requeue(inputs, next_check)
+            attempts = [self._reconcile_and_requeue(request, snapshot, now) for request in batch]
+            # Wait for all of them, so that none still runs during the next batch or pass.
+            for error in await asyncio.gather(*attempts, return_exceptions=True):
+                if isinstance(error, CountersignError):
+                    last_error = error
+                elif error is not None:
+                    raise error
 
         self._requeues = {
             name: requeue for name, requeue in self._requeues.items() if name in snapshot.requests
@@ -247,6 +248,25 @@ class ChangeRequestReconciler:
         if is_out_of_time:
             return now
         return min((requeue.until for requeue in self._requeues.values()), default=None)
+
+    def _is_analysed(self, request: ChangeRequest) -> bool:
+        meta = request.meta
+        status = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
+        return read_change_request_progress(status).has_review
+
+    async def _reconcile_and_requeue(
+        self, request: ChangeRequest, snapshot: Snapshot, now: datetime
+    ) -> None:
+        """Reconciles one request, and notes when it is due again. Raises CountersignError."""
+        name = request.meta.name
+        inputs = _collect_inputs_of_request_state(request, snapshot)
+        try:
+            next_check = await self._reconcile_request(request, snapshot, now)
+        except CountersignError as error:
+            _log.warning("the change request %s: %s", name, error)
+            self._requeues[name] = _Requeue(inputs, now + _POLL_INTERVAL_APPROVED)
+            raise
+        self._requeues[name] = _Requeue(inputs, next_check)
 
     def _update_observed_digests(self, snapshot: Snapshot, now: datetime) -> None:
         """Bring the digests that show executed changes up to date with the change requests.
@@ -284,8 +304,8 @@ class ChangeRequestReconciler:
 
     async def _list_requests_due_for_reconcile(
         self, snapshot: Snapshot, now: datetime
-    ) -> Sequence[tuple[ChangeRequest, tuple[object, ...]]]:
-        """The requests to reconcile, each with the inputs that its state depends on.
+    ) -> Sequence[ChangeRequest]:
+        """The requests to reconcile.
 
         Changed requests come first, the newest in front, since thousands may be waiting after a
         restart. Then come the requests that have waited longest.
@@ -294,18 +314,14 @@ class ChangeRequestReconciler:
         for place, request in enumerate(reversed(tuple(snapshot.requests.values()))):
             if place % _YIELD_EVERY == 0:
                 await asyncio.sleep(0)
-            rest, inputs = (
-                self._requeues.get(request.meta.name),
-                _collect_inputs_of_request_state(request, snapshot),
-            )
-            if rest is None or rest.inputs != inputs:
-                changed_requests.append((request, inputs))
-            elif now >= rest.until:
-                waiting.append((rest.until, request, inputs))
-        return [
-            *changed_requests,
-            *((request, of) for _, request, of in sorted(waiting, key=lambda each: each[0])),
-        ]
+            requeue = self._requeues.get(request.meta.name)
+            inputs = _collect_inputs_of_request_state(request, snapshot)
+            if requeue is None or requeue.inputs != inputs:
+                changed_requests.append(request)
+            elif now >= requeue.until:
+                waiting.append(request)
+        waiting.sort(key=lambda request: self._requeues[request.meta.name].until)
+        return [*changed_requests, *waiting]
 
     async def _reconcile_request(
         self, request: ChangeRequest, snapshot: Snapshot, now: datetime

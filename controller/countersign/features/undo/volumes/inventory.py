@@ -3,9 +3,11 @@
 After the deletion, it reports those that the history did not record.
 """
 
+import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from countersign.api.protected_kinds import NAMESPACES
@@ -21,9 +23,9 @@ from countersign.features.undo.history.inventory import (
 )
 from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
 from countersign.features.undo.volumes.record import DeletionRecord
-from countersign.features.undo.volumes.store import RetentionStore
+from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, Clock
-from countersign.kube.document import get_name, get_string, get_uid
+from countersign.kube.document import JsonObject, get_name, get_uid, is_terminating
 from countersign.kube.errors import CannotDecideError
 from countersign.operator.reports import StatusReport
 from countersign.operator.status import StatusWriter
@@ -76,32 +78,54 @@ async def _read_inventory_item(live_reader: LiveReader, target: Target) -> Inven
 
 
 async def list_objects_deleted_with_target(
-    api: Api, live_reader: LiveReader, request: ChangeRequest
+    api: Api, live_reader: LiveReader, request: ChangeRequest, list_slots: asyncio.Semaphore
 ) -> list[InventoryItem]:
     """Lists the target, its protected dependents, and a namespace's objects of `_INVENTORY_KINDS`.
 
-    Secrets are left out. So are PVCs, since the deletion record has copies of them. Raises
-    ApiError.
+    Secrets are left out. So are PVCs, since the deletion record has copies of them. The kinds are
+    listed concurrently, each while it holds one of `list_slots`. Raises ApiError.
     """
     target = request.target
     named = [target, *(Target(*each) for each in request.dependents.listed)]
     found = [item for each in named if (item := await _read_inventory_item(live_reader, each))]
+    if target.kind != NAMESPACES:
+        return found
+    kinds = [
+        ObjectLocation(group, "v1", resource, target.name, "")
+        for group, resource in _INVENTORY_KINDS
+    ]
     size = 0
-    for group, resource in _INVENTORY_KINDS if target.kind == NAMESPACES else ():
-        kind = ObjectLocation(group, "v1", resource, target.name, "")
-        async for part in api.list_pages(kind.collection_path, timeout=_TIMEOUT_SECONDS):
-            for document in part.objects:
-                place = kind._replace(name=get_name(document))
-                if is_ephemeral_object(place, document) or get_string(
-                    document, "metadata", "deletionTimestamp"
-                ):
-                    continue
-                size += _BYTES_PER_ITEM + len(place.namespaced_name)
-                if size > _MAX_INVENTORY_BYTES:
-                    _log.warning("the record of %s lists only %d objects", target.name, len(found))
-                    return found
-                found.append(build_inventory_item(place, document))
+    for items in await run_in_batches(kinds, partial(_list_kind, api, list_slots)):
+        for item in items:
+            size += _BYTES_PER_ITEM + len(item.place.namespaced_name)
+            if size > _MAX_INVENTORY_BYTES:
+                _log.warning("the record of %s lists only %d objects", target.name, len(found))
+                return found
+            found.append(item)
     return found
+
+
+async def _list_kind(
+    api: Api, list_slots: asyncio.Semaphore, kind: ObjectLocation
+) -> list[InventoryItem]:
+    """Lists one kind in one namespace, until it has more objects than a record can hold."""
+    items: list[InventoryItem] = []
+    async with list_slots:
+        async for page in api.list_pages(kind.collection_path, timeout=_TIMEOUT_SECONDS):
+            items += _build_items(kind, page.objects)
+            del page  # Otherwise each list would keep a parsed page while it waits for the next.
+            if len(items) * _BYTES_PER_ITEM > _MAX_INVENTORY_BYTES:
+                break
+    return items
+
+
+def _build_items(kind: ObjectLocation, documents: Sequence[JsonObject]) -> list[InventoryItem]:
+    items = []
+    for document in documents:
+        place = kind._replace(name=get_name(document))
+        if not (is_ephemeral_object(place, document) or is_terminating(document)):
+            items.append(build_inventory_item(place, document))
+    return items
 
 
 class LossReportReconciler:

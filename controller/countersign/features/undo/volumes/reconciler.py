@@ -5,6 +5,7 @@ Retain, and extends the history webhook to cover the deletion. Only then does th
 allow the deletion (docs/reference/decision-rules.md, Retention of deleted data).
 """
 
+import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
@@ -58,6 +59,7 @@ _log: Final = logging.getLogger(__name__)
 _TIMEOUT_SECONDS: Final = 10.0
 _PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs a deletion risks
 _PAUSE_FACTOR: Final = 5  # A lookup is repeated no sooner than after this many times its duration.
+_MAX_INVENTORY_LISTS: Final = 12  # for all requests together, since each buffers a page of 2 MB
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +105,8 @@ class RetentionReconciler:
         self._copies = copies
         self._retained_altered: set[Volume] = set()
         self._lookups: dict[str, _PvcLookup] = {}  # by change request
+        self._lookup_lock = asyncio.Lock()
+        self._list_slots = asyncio.Semaphore(_MAX_INVENTORY_LISTS)
         self._own_work = OwnWorkRetainer(clock, live, store, copies)
         self._copy_updates = CopyUpdateReconciler(store, copies)
         self._lifecycle = RecordLifecycleReconciler(
@@ -314,7 +318,8 @@ class RetentionReconciler:
             return [volume for volume in bound if volume.namespace == target.name]
         if target.kind == PVCS:
             return [volume for volume in bound if volume.claim_uid == target.uid]
-        claims = (await self._find_pvcs_at_risk(change_request)).names
+        async with self._lookup_lock:  # A lookup may hold a page of whole pods in memory.
+            claims = (await self._find_pvcs_at_risk(change_request)).names
         return [volume for volume in bound if volume.namespaced_pvc_name in claims]
 
     async def _find_pvcs_at_risk(self, change_request: ChangeRequest) -> PvcsAtRisk:
@@ -376,7 +381,9 @@ class RetentionReconciler:
         # List the objects to be deleted only once: a later list could miss what the deletion has
         # already removed.
         if (existing is None or existing.is_unused) and self._describe_recorded_objects(request):
-            inventory = await list_objects_deleted_with_target(self._api, self._live, request)
+            inventory = await list_objects_deleted_with_target(
+                self._api, self._live, request, self._list_slots
+            )
             if inventory:
                 record = record._replace(inventory=render_inventory(inventory))
         await self._store.write_deletion_record(record, claims, request.environments)
@@ -389,8 +396,8 @@ class RetentionReconciler:
         for namespace in sorted(namespaces):
             path = f"/api/v1/namespaces/{namespace}/{PVCS.resource}"
             async for page in self._api.list_pages(path, timeout=_TIMEOUT_SECONDS):
-                claims = [claim for claim in page.objects if get_uid(claim) in claim_uids]
-                copies += map(copy_claim, claims)
+                copies += [copy_claim(pvc) for pvc in page.objects if get_uid(pvc) in claim_uids]
+                del page  # Other requests parse their pages while this one waits for its next.
         return copies
 
     def _volume_needs_retaining(self, volume: Volume, record_name: str, until: datetime) -> bool:

@@ -1,0 +1,40 @@
+"""Groups the change requests that may be reconciled at the same time.
+
+Preparing an approved deletion mostly waits for the API server. If each request waited for the one
+before, a reviewer who approves ten previews would wait ten times as long.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from countersign.api.protected_kinds import get_affected_namespace
+from countersign.api.types import ChangeRequest
+
+_MAX_BATCH_SIZE: Final = 5
+
+
+def split_into_batches(
+    requests: Iterable[ChangeRequest], is_analysed: Callable[[ChangeRequest], bool]
+) -> Iterator[list[ChangeRequest]]:
+    """Yields the requests in their order, in batches whose members cannot disturb each other.
+
+    Requests in one namespace, including its own deletion, may retain the same volumes, so they get
+    different batches. Two kinds of request run alone:
+
+    - One for any other cluster-scoped target, since that can own PVCs in every namespace.
+    - One whose impact is not analysed yet. That reads whole pods and workloads, and the operator
+      may have memory for only one such analysis.
+    """
+    batch: dict[str, ChangeRequest] = {}  # by namespace
+    for request in requests:
+        namespace = get_affected_namespace(request.target)
+        runs_alone = not namespace or not is_analysed(request)
+        if batch and (runs_alone or namespace in batch or len(batch) == _MAX_BATCH_SIZE):
+            yield list(batch.values())
+            batch = {}
+        if runs_alone:
+            yield [request]
+        else:
+            batch[namespace] = request
+    if batch:
+        yield list(batch.values())

@@ -1,0 +1,106 @@
+"""Which change requests the operator reconciles at the same time."""
+
+import asyncio
+
+import pytest
+
+from countersign.kube.api import ApiError
+from tests.operator._rounds import reconcile_requests
+from tests.support.objects import MINUTE
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import get_change_request_name
+from tests.support.world import build_api_path
+from tests.webhook._workloads import create_object, request_deletion
+
+
+def watch_overlaps(monkeypatch, owner, method):
+    """Slows a method down. Returns a list that gets, at each call, the first arguments under way."""
+    running, overlaps = [], []
+    real = getattr(owner, method)
+
+    async def call_slowly(first, *rest, **options):
+        running.append(first)
+        overlaps.append(list(running))
+        await asyncio.sleep(0.001)
+        try:
+            return await real(first, *rest, **options)
+        finally:
+            running.remove(first)
+
+    monkeypatch.setattr(owner, method, call_slowly)
+    return overlaps
+
+
+def request_namespace(story, name):
+    story.add_namespace(name)
+    return get_change_request_name(story.delete(name))
+
+
+def request_object(story, plural, name, within):
+    create_object(story, plural, name, within=within, by=None)
+    return get_change_request_name(request_deletion(story, plural, name, within=within))
+
+
+def review_and_approve(story, operator, requests):
+    reconcile_requests(operator)
+    for request in requests:
+        assert story.sign(request).allowed
+
+
+def test_approved_requests_run_together_but_new_ones_are_analysed_alone(
+    story, operator, monkeypatch
+):
+    overlaps = watch_overlaps(monkeypatch, operator.lifecycle, "_reconcile_request")
+    review_and_approve(story, operator, [request_namespace(story, name) for name in "abcdefg"])
+    reconcile_requests(operator)
+    assert list(map(len, overlaps)) == [*[1] * 7, 1, 2, 3, 4, 5, 1, 2]
+
+
+def test_requests_in_one_namespace_and_its_own_deletion_take_turns(story, operator, monkeypatch):
+    story.add_namespace("shop")
+    requests = [request_object(story, "persistentvolumeclaims", name, "shop") for name in "ab"]
+    requests += [get_change_request_name(story.delete(name)) for name in ("shop", "payments")]
+    review_and_approve(story, operator, requests)
+    overlaps = watch_overlaps(monkeypatch, operator.lifecycle, "_reconcile_request")
+    reconcile_requests(operator)
+    names = [[request.target.name for request in each] for each in overlaps]
+    assert names == [["payments"], ["payments", "shop"], ["b"], ["a"]]
+
+
+def test_deletion_of_a_cluster_scoped_target_runs_alone(story, operator, monkeypatch):
+    requests = [request_namespace(story, name) for name in "ab"]
+    requests.append(request_object(story, "persistentvolumes", "disk", ""))
+    requests.append(request_namespace(story, "c"))
+    review_and_approve(story, operator, requests)
+    overlaps = watch_overlaps(monkeypatch, operator.lifecycle, "_reconcile_request")
+    reconcile_requests(operator)
+    names = [[request.target.name for request in each] for each in overlaps]
+    assert names == [["c"], ["disk"], ["b"], ["b", "a"]]
+
+
+@pytest.mark.parametrize("error", [ApiError(500, "no"), RuntimeError("a bug")])
+def test_failure_is_raised_once_the_rest_of_its_batch_is_done(story, operator, error):
+    healthy, failing = (request_namespace(story, name) for name in "ab")
+    review_and_approve(story, operator, [healthy, failing])
+    operator.api.failing["PATCH", build_api_path("changerequests", f"{failing}/status")] = error
+    with pytest.raises(type(error)):
+        reconcile_requests(operator)
+    assert story.world.get("changerequests", healthy)["status"]["outcome"] == "Approved"
+
+
+def test_inventories_share_a_limit_on_concurrent_lists(story, monkeypatch):
+    operator = OperatorHarness(story.world, history=True)
+    review_and_approve(story, operator, [request_namespace(story, name) for name in "abc"])
+    overlaps = watch_overlaps(monkeypatch, operator.api, "get")
+    reconcile_requests(operator)
+    lists = [[url for url in each if url.endswith("s")] for each in overlaps]
+    assert max(map(len, lists)) == 12
+
+
+def test_only_one_request_at_a_time_looks_for_its_pvcs(story, operator, monkeypatch):
+    story.add_namespace("shop")
+    requests = [request_object(story, "statefulsets", "db", name) for name in ("shop", "payments")]
+    review_and_approve(story, operator, requests)
+    overlaps = watch_overlaps(monkeypatch, operator.retention._live, "find_pvcs_at_risk")
+    reconcile_requests(operator, after=MINUTE)
+    assert list(map(len, overlaps)) == [1, 1]
