@@ -12,7 +12,7 @@ from countersign.decision_log.proofs.audit import VoteCollector, may_mention_vot
 from countersign.kube.document import ExactNumber, Json, JsonObject, render_canonical_json
 
 _CHAIN_FIELDS_PATTERN: Final = re.compile(
-    r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*"replica":"(?P<replica>[^"\\]+)".*"seq":(?P<seq>\d+),'
+    r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*?"replica":"(?P<replica>[^"\\]+)".*?"seq":(?P<seq>\d+),'
 )
 _EMPTY_HASH: Final = "0" * 64
 _DURATION_FIELDS: Final = ("milliseconds", "seconds")

@@ -25,7 +25,7 @@ from countersign.cli.commands.log_stored import (
     fetch_stored_log,
     list_running_pods,
 )
-from countersign.cli.commands.log_votes import print_votes
+from countersign.cli.commands.log_votes import audit_votes, print_votes
 from countersign.cli.kubectl import KubectlClient
 from countersign.cli.program_name import get_program_name
 from countersign.cli.terminal import Terminal
@@ -263,7 +263,7 @@ def _verify_stored_log(cluster: KubectlClient, witnesses: Sequence[Witness]) -> 
             1,
             f"Verification failed, because stored records were changed or deleted: {_pluralize(len(result.faults), 'error')}. Compare the log with another copy, and report it to your security team if you cannot explain the difference.",
         )
-    audit = result.votes.check_proofs()
+    audit = audit_votes(result.votes)
     if audit.faults:
         return _report_invalid_proofs(audit)
     terminal = Terminal()
@@ -404,7 +404,7 @@ def _print_log_verification_result(
             1,
             f"Verification failed: {len(contradicted)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated.",
         )
-    audit = result.votes.check_proofs()
+    audit = audit_votes(result.votes)
     if audit.faults:
         return _report_invalid_proofs(audit)
     terminal = Terminal()

@@ -1,14 +1,23 @@
 """`countersign log verify`: says which votes in the log are signed, and with which keys."""
 
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
 from countersign.cli.terminal import Terminal
-from countersign.decision_log.proofs.audit import VoteAudit
+from countersign.decision_log.proofs.audit import VoteAudit, VoteCollector
 from countersign.presentation.printable import sanitize_line
 
 _MAX_UNPROVEN_SHOWN: Final = 20
+
+
+def audit_votes(votes: VoteCollector) -> VoteAudit:
+    """Checks the proofs, and says so on stderr if that takes long."""
+    terminal = Terminal(sys.stderr)
+    with terminal.show_progress():
+        terminal.set_progress("Checking the reviewers' signatures ...")
+        return votes.check_proofs()
 
 
 def print_votes(audit: VoteAudit, terminal: Terminal) -> None:
