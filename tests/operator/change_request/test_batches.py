@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from countersign.kube.api import ApiError
-from tests.operator._rounds import reconcile_requests
+from tests.operator._rounds import list_event_reasons, reconcile_requests
 from tests.support.objects import MINUTE
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import get_change_request_name
@@ -51,9 +51,9 @@ def test_approved_requests_run_together_but_new_ones_are_analysed_alone(
     story, operator, monkeypatch
 ):
     overlaps = watch_overlaps(monkeypatch, operator.lifecycle, "_reconcile_request")
-    review_and_approve(story, operator, [request_namespace(story, name) for name in "abcdefg"])
+    review_and_approve(story, operator, [request_namespace(story, name) for name in "abcdefghijkl"])
     reconcile_requests(operator)
-    assert list(map(len, overlaps)) == [*[1] * 7, 1, 2, 3, 4, 5, 1, 2]
+    assert list(map(len, overlaps)) == [*[1] * 12, *range(1, 11), 1, 2]
 
 
 def test_requests_in_one_namespace_and_its_own_deletion_take_turns(story, operator, monkeypatch):
@@ -79,13 +79,15 @@ def test_deletion_of_a_cluster_scoped_target_runs_alone(story, operator, monkeyp
 
 
 @pytest.mark.parametrize("error", [ApiError(500, "no"), RuntimeError("a bug")])
-def test_failure_is_raised_once_the_rest_of_its_batch_is_done(story, operator, error):
+def test_failure_is_raised_once_the_rest_of_its_batch_is_done(story, operator, monkeypatch, error):
     healthy, failing = (request_namespace(story, name) for name in "ab")
     review_and_approve(story, operator, [healthy, failing])
     operator.api.failing["PATCH", build_api_path("changerequests", f"{failing}/status")] = error
+    operator.take_new_events()
+    watch_overlaps(monkeypatch, operator.api, "create")  # The healthy request's Event takes time.
     with pytest.raises(type(error)):
         reconcile_requests(operator)
-    assert story.world.get("changerequests", healthy)["status"]["outcome"] == "Approved"
+    assert list_event_reasons(operator) == ["Approved"]
 
 
 def test_inventories_share_a_limit_on_concurrent_lists(story, monkeypatch):
@@ -94,7 +96,7 @@ def test_inventories_share_a_limit_on_concurrent_lists(story, monkeypatch):
     overlaps = watch_overlaps(monkeypatch, operator.api, "get")
     reconcile_requests(operator)
     lists = [[url for url in each if url.endswith("s")] for each in overlaps]
-    assert max(map(len, lists)) == 12
+    assert max(map(len, lists)) == 25
 
 
 def test_only_one_request_at_a_time_looks_for_its_pvcs(story, operator, monkeypatch):

@@ -10,7 +10,7 @@ from typing import Final
 from countersign.api.protected_kinds import get_affected_namespace
 from countersign.api.types import ChangeRequest
 
-_MAX_BATCH_SIZE: Final = 5
+_MAX_BATCH_SIZE: Final = 10
 
 
 def split_into_batches(

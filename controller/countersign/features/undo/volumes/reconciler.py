@@ -59,7 +59,7 @@ _log: Final = logging.getLogger(__name__)
 _TIMEOUT_SECONDS: Final = 10.0
 _PVC_REFRESH: Final = timedelta(seconds=10)  # how often to re-read which PVCs a deletion risks
 _PAUSE_FACTOR: Final = 5  # A lookup is repeated no sooner than after this many times its duration.
-_MAX_INVENTORY_LISTS: Final = 12  # for all requests together, since each buffers a page of 2 MB
+_MAX_INVENTORY_LISTS: Final = 25  # for all requests together, since each buffers a page of 2 MB
 
 
 @dataclass(frozen=True, slots=True)
