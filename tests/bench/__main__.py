@@ -3,8 +3,8 @@ something new is in force, what everybody else pays, and how long a restore take
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
 `tamper`, `history`, `history-capacity`, `history-memory`, `volumes`, `deletions`, `stored-log`,
-`write-access`, `accident` and `accident-memory`.
-It fails only on a wrong answer, or on a ratio to a baseline from the same run. The last two parts
+`write-access`, `approvals-memory`, `accident` and `accident-memory`.
+It fails only on a wrong answer, or on a ratio to a baseline from the same run. The last three parts
 also fail above the chart's memory limit.
 Copy the figures into the tables of docs/reference/performance.md and tests/README.md.
 
@@ -27,6 +27,7 @@ from tempfile import TemporaryDirectory
 
 from tests.bench import (
     accident,
+    approvals,
     at_rest,
     bystanders,
     deletions,
@@ -60,6 +61,7 @@ _BY_NAME = (
     "deletions",
     "stored-log",
     "write-access",
+    "approvals-memory",
     "accident",
     "accident-memory",
 )
@@ -113,6 +115,7 @@ def main(names: Sequence[str]) -> int:
     known = {
         "decisions": benchmark_decisions,
         "refusals": refusals.main,
+        "approvals": approvals.main,
         "in-force": in_force.main,
         "bystanders": bystanders.main,
         "memory": memory.main,
@@ -129,6 +132,7 @@ def main(names: Sequence[str]) -> int:
         "deletions": deletions.main,
         "stored-log": stored_log.main,
         "write-access": write_access.main,
+        "approvals-memory": approvals.memory_main,
         "accident": accident.main,
         "accident-memory": history_capacity.accident_memory_main,
     }

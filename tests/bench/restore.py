@@ -30,6 +30,7 @@ _COUNTS = (200, 2000)
 _KINDS = {"configmaps": "ConfigMap", "secrets": "Secret"}
 _DATA = {"key": "QUJD" * 25}
 _CONNECTIONS = 16
+_PAUSE = 70  # seconds, after which `undo NAME` no longer waits for evidence of a gap
 
 
 def main() -> int:
@@ -50,13 +51,14 @@ def main() -> int:
             created, restored = _measure(cluster, alice, count)
             missed |= misses_ratio(f"{count} objects", restored / created, 6, "kubectl create")
             seconds_each.append(restored / count)
+            _measure(cluster, alice, count, pause=_PAUSE)
         growth = seconds_each[1] / seconds_each[0]
         missed |= misses_ratio(f"each of {_COUNTS[1]}", growth, 1.1, f"each of {_COUNTS[0]}")
     return int(missed)
 
 
-def _measure(cluster, alice, count):
-    """Returns the seconds of `kubectl create` and of `undo`."""
+def _measure(cluster, alice, count, pause=0):
+    """Returns the seconds of `kubectl create`, and of an `undo` that begins after `pause`."""
     name = cluster.namespace("bench")
     objects = [
         manifest(kind, f"object-{number}", data=_DATA)
@@ -67,13 +69,14 @@ def _measure(cluster, alice, count):
     created = measure_command(alice, "kubectl", "create", "-n", name, "-f", "objects.json").seconds
     cluster.delete_namespace("alice", name).passed()
     cluster.api.wait_gone(path("namespaces", name), timeout=900)
+    time.sleep(pause)
     undo = measure_command(alice, "kubectl", "countersign", "undo", name, "--yes")
     found = [each for plural in _KINDS for each in cluster.api.list(path(plural, namespace=name))]
     if sum(each["data"] == _DATA for each in found) != count:
         raise BenchError("undo did not restore all objects")
     floor = _send_same_writes(cluster, objects, _list_journal(cluster, name))
     print(
-        f"  {count} objects: undo {undo.seconds:.1f} s, kubectl create {created:.1f} s, floor {floor:.1f} s"
+        f"  {count} objects, after {pause} s: undo {undo.seconds:.1f} s, kubectl create {created:.1f} s, floor {floor:.1f} s"
     )
     report_figure("the plugin's peak memory", undo.megabytes, 300, "MiB")
     return created, undo.seconds
