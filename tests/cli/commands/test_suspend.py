@@ -47,6 +47,9 @@ class FakeSuspensionCluster:
             {"metadata": metadata, "roleRef": role, "subjects": list(subjects)}
         )
 
+    def read_through_proxy(self, *_):
+        """No proxy runs."""
+
     def run_json(self, *_):
         return {"status": {"userInfo": {"username": "bob"}}}
 

@@ -76,6 +76,9 @@ class AgentWorkstation:
     def without_stdin(self):
         return self
 
+    def read_through_proxy(self, *_):
+        """No proxy runs."""
+
     def run_json(self, verb, kind, name=""):
         if verb == "auth":
             return {"status": {"userInfo": {"username": KIRO}}}
