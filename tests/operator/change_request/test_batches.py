@@ -4,9 +4,11 @@ import asyncio
 
 import pytest
 
+from countersign.api.types import Target
 from countersign.kube.api import ApiError
+from countersign.operator.change_request.batches import split_into_batches
 from tests.operator._rounds import list_event_reasons, reconcile_requests
-from tests.support.objects import MINUTE
+from tests.support.objects import build_change_request
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import get_change_request_name
 from tests.support.world import build_api_path
@@ -99,10 +101,11 @@ def test_inventories_share_a_limit_on_concurrent_lists(story, monkeypatch):
     assert max(map(len, lists)) == 25
 
 
-def test_only_one_request_at_a_time_looks_for_its_pvcs(story, operator, monkeypatch):
-    story.add_namespace("shop")
-    requests = [request_object(story, "statefulsets", "db", name) for name in ("shop", "payments")]
-    review_and_approve(story, operator, requests)
-    overlaps = watch_overlaps(monkeypatch, operator.retention._live, "find_pvcs_at_risk")
-    reconcile_requests(operator, after=MINUTE)
-    assert list(map(len, overlaps)) == [1, 1]
+@pytest.mark.parametrize(
+    ("group", "plural", "sizes"),
+    [("apps", "statefulsets", [2]), ("postgresql.cnpg.io", "clusters", [1, 1])],
+)
+def test_workloads_run_together_and_custom_resources_alone(group, plural, sizes):
+    targets = [Target(group, "v1", plural, "db", namespace) for namespace in "ab"]
+    requests = [build_change_request(target=target) for target in targets]
+    assert list(map(len, split_into_batches(requests, lambda _: True))) == sizes

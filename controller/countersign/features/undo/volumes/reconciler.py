@@ -105,7 +105,6 @@ class RetentionReconciler:
         self._copies = copies
         self._retained_altered: set[Volume] = set()
         self._lookups: dict[str, _PvcLookup] = {}  # by change request
-        self._lookup_lock = asyncio.Lock()
         self._list_slots = asyncio.Semaphore(_MAX_INVENTORY_LISTS)
         self._own_work = OwnWorkRetainer(clock, live, store, copies)
         self._copy_updates = CopyUpdateReconciler(store, copies)
@@ -318,8 +317,7 @@ class RetentionReconciler:
             return [volume for volume in bound if volume.namespace == target.name]
         if target.kind == PVCS:
             return [volume for volume in bound if volume.claim_uid == target.uid]
-        async with self._lookup_lock:  # A lookup may hold a page of whole pods in memory.
-            claims = (await self._find_pvcs_at_risk(change_request)).names
+        claims = (await self._find_pvcs_at_risk(change_request)).names
         return [volume for volume in bound if volume.namespaced_pvc_name in claims]
 
     async def _find_pvcs_at_risk(self, change_request: ChangeRequest) -> PvcsAtRisk:
