@@ -23,7 +23,9 @@ def watch_overlaps(monkeypatch, owner, method):
     async def call_slowly(first, *rest, **options):
         running.append(first)
         overlaps.append(list(running))
-        await asyncio.sleep(0.001)
+        # Unlike a timer, turns of the event loop give the same order each time.
+        for _ in range(20):
+            await asyncio.sleep(0)
         try:
             return await real(first, *rest, **options)
         finally:
